@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestNoAllocation checks that operations done for each frame or peer allocate nothing beyond the caller's buffers.
+// TestNoAllocation checks that operations done for each frame or peer allocate nothing beyond the
+// caller's buffers.
 func TestNoAllocation(t *testing.T) {
 	payload := bytes.Repeat([]byte("x"), 128)
 	meta := FrameMeta{Group: 1, Leader: LeaderID{1, 1}, First: 2, Count: 64, Kind: EntryNormal}
@@ -79,8 +80,8 @@ func TestNoAllocation(t *testing.T) {
 
 var sampleHello = Handshake{Role: RolePeer, Lane: LaneAppend, From: 1, To: 2, ClusterID: "demo"}
 
-// TestAppendEntriesGrowsOnce checks that a destination without capacity is grown once for the whole frame. With the race
-// detector, growing a slice allocates twice.
+// TestAppendEntriesGrowsOnce checks that a destination without capacity is grown once for the whole
+// frame. With the race detector, growing a slice allocates twice.
 func TestAppendEntriesGrowsOnce(t *testing.T) {
 	f := frameSpec{FrameMeta{First: 1, Count: 1000, Kind: EntryNormal}, compressibleEntries(1000), CompressionNone}.seal(t)
 	if n := testing.AllocsPerRun(20, func() {

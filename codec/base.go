@@ -8,7 +8,8 @@ import (
 // LogBaseVersion is the format version of an encoded [LogBase].
 const LogBaseVersion = 1
 
-// LogBaseBytesMax is the maximum size of an encoded [LogBase] in bytes. Every valid membership fits.
+// LogBaseBytesMax is the maximum size of an encoded [LogBase] in bytes. Every valid membership
+// fits.
 const LogBaseBytesMax = 1 << 20
 
 const (
@@ -17,8 +18,8 @@ const (
 	logIDSize = 24
 )
 
-// Validate returns an error if the base names a leader without an index, or if its membership is invalid or newer than the
-// base. The zero base is valid: the log then starts with its first entry.
+// Validate returns an error if the base names a leader without an index, or if its membership is
+// invalid or newer than the base. The zero base is valid: the log then starts with its first entry.
 func (b *LogBase) Validate() error {
 	m := b.Membership.ID
 	afterBase := m.Index > b.ID.Index || m.Leader.Compare(b.ID.Leader) > 0
@@ -36,9 +37,10 @@ func (b *LogBase) Validate() error {
 	return b.Membership.Membership.Validate()
 }
 
-// AppendLogBase appends the encoding of a base: version, flags, log ID (term, node and index, 8 bytes each) and, if there is
-// one, the log ID of the membership and the membership. It has no checksum, because it is always part of a record, a
-// snapshot header or a frame. An invalid base panics.
+// AppendLogBase appends the encoding of a base: version, flags, log ID (term, node and index, 8
+// bytes each) and, if there is one, the log ID of the membership and the membership. It has no
+// checksum, because it is always part of a record, a snapshot header or a frame. An invalid base
+// panics.
 func AppendLogBase(dst []byte, b *LogBase) []byte {
 	if err := b.Validate(); err != nil {
 		panic("BUG: " + err.Error())
@@ -53,8 +55,8 @@ func AppendLogBase(dst []byte, b *LogBase) []byte {
 	return dst
 }
 
-// ReadLogBase decodes the base that src starts with, and returns its size. The result is valid and does not alias src.
-// Errors wrap [ErrVersion] or [ErrCorrupt].
+// ReadLogBase decodes the base that src starts with, and returns its size. The result is valid and
+// does not alias src. Errors wrap [ErrVersion] or [ErrCorrupt].
 func ReadLogBase(src []byte) (LogBase, int, error) {
 	if len(src) > 0 && src[0] != LogBaseVersion {
 		return LogBase{}, 0, fmt.Errorf("log base version %d, want %d: %w", src[0], LogBaseVersion, ErrVersion)

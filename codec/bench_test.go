@@ -82,7 +82,8 @@ func BenchmarkReadMessage(b *testing.B) {
 	}
 }
 
-// BenchmarkCompress seals, and BenchmarkUnpack decodes, a frame of 64 entries with 128 bytes of text.
+// BenchmarkCompress seals, and BenchmarkUnpack decodes, a frame of 64 entries with 128 bytes of
+// text.
 func BenchmarkCompress(b *testing.B) {
 	for _, c := range []Compression{CompressionS2, CompressionZstd} {
 		b.Run(c.String(), func(b *testing.B) {

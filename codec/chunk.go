@@ -10,7 +10,8 @@ import (
 // SnapshotChunkVersion is the format version of an encoded [SnapshotChunk].
 const SnapshotChunkVersion = 1
 
-// SnapshotChunkVersion2 is the format version of a [SnapshotChunk] that has a Draft. Only nodes of [Level3] read it.
+// SnapshotChunkVersion2 is the format version of a [SnapshotChunk] that has a Draft. Only nodes of
+// [Level3] read it.
 const SnapshotChunkVersion2 = 2
 
 const (
@@ -31,8 +32,8 @@ type SnapshotHash [32]byte
 // String returns 64 hexadecimal digits.
 func (h SnapshotHash) String() string { return hex.EncodeToString(h[:]) }
 
-// SnapshotID identifies a snapshot by the log ID of its last entry, its file size in bytes, and its hash. Nodes can have
-// different snapshots with the same log ID.
+// SnapshotID identifies a snapshot by the log ID of its last entry, its file size in bytes, and its
+// hash. Nodes can have different snapshots with the same log ID.
 type SnapshotID struct {
 	Log  LogID
 	Size int64
@@ -42,16 +43,18 @@ type SnapshotID struct {
 // hasOnlyLog reports whether the size and the hash are both zero.
 func (id SnapshotID) hasOnlyLog() bool { return id == SnapshotID{Log: id.Log} }
 
-// SnapshotChunk is the [Data] of a [MessageSnapshot]: a part of the snapshot file, starting at Offset. An empty part asks
-// the receiver how much it has. Witnesses, which have no state, receive only the base.
+// SnapshotChunk is the [Data] of a [MessageSnapshot]: a part of the snapshot file, starting at
+// Offset. An empty part asks the receiver how much it has. Witnesses, which have no state, receive
+// only the base.
 type SnapshotChunk struct {
 	ID     SnapshotID // its Log is that of the message
 	Offset int64
 	Bytes  []byte
 	Base   *LogBase // if not nil, only ID.Log is set besides it
-	// Draft, if not 0, says that the transfer began while the sender was still writing the snapshot. It distinguishes that file
-	// from the sender's others with the same log ID. ID has neither size nor hash until the file is complete; the chunks after that
-	// have both, and the same Draft.
+	// Draft, if not 0, says that the transfer began while the sender was still writing the
+	// snapshot. It distinguishes that file from the sender's others with the same log ID. ID has
+	// neither size nor hash until the file is complete; the chunks after that have both, and the
+	// same Draft.
 	Draft uint64
 }
 
@@ -72,9 +75,9 @@ func (c *SnapshotChunk) validate() error {
 	return nil
 }
 
-// AppendSnapshotChunk appends the encoding of a chunk: version, flags, file size (8 bytes), hash, offset (8), in
-// version 2 the draft (8), content. To send data directly from a file, leave Bytes empty and append the data afterwards. An
-// invalid chunk panics.
+// AppendSnapshotChunk appends the encoding of a chunk: version, flags, file size (8 bytes), hash,
+// offset (8), in version 2 the draft (8), content. To send data directly from a file, leave Bytes
+// empty and append the data afterwards. An invalid chunk panics.
 func AppendSnapshotChunk(dst []byte, c *SnapshotChunk) []byte {
 	le := binary.LittleEndian
 	if c.Base != nil {
@@ -103,8 +106,8 @@ func AppendSnapshotChunk(dst []byte, c *SnapshotChunk) []byte {
 	return append(dst, c.Bytes...)
 }
 
-// ReadSnapshotChunk decodes src, which must contain exactly one chunk. log is the log ID in the chunk's message. The result
-// aliases src. Errors wrap [ErrVersion], [ErrTooLarge] or [ErrCorrupt].
+// ReadSnapshotChunk decodes src, which must contain exactly one chunk. log is the log ID in the
+// chunk's message. The result aliases src. Errors wrap [ErrVersion], [ErrTooLarge] or [ErrCorrupt].
 func ReadSnapshotChunk(src []byte, log LogID) (SnapshotChunk, error) {
 	headerSize, flagsKnown := SnapshotChunkHeaderSize, byte(flagChunkBase)
 	switch {

@@ -17,7 +17,8 @@ type Compression uint8
 const (
 	// CompressionNone stores data uncompressed.
 	CompressionNone Compression = 0
-	// CompressionS2 is the S2 block format (github.com/klauspost/compress/s2). It takes less than a nanosecond per byte.
+	// CompressionS2 is the S2 block format (github.com/klauspost/compress/s2). It takes less than a
+	// nanosecond per byte.
 	CompressionS2 Compression = 1
 	// CompressionZstd compresses better than S2, but more slowly.
 	CompressionZstd Compression = 2
@@ -48,14 +49,15 @@ func ParseCompression(name string) (Compression, error) {
 	return 0, fmt.Errorf("compression %s, want none, s2 or zstd", brief.Quote(name))
 }
 
-// Compress appends the compressed form of src to dst. If it is not smaller than src, store src with [CompressionNone]
-// instead.
+// Compress appends the compressed form of src to dst. If it is not smaller than src, store src with
+// [CompressionNone] instead.
 func Compress(dst, src []byte, c Compression) []byte {
 	return sealing.Compress(dst, src, sealing.Algorithm(c))
 }
 
-// Decompress decompresses data that [Compress] made from size bytes. It uses buf if that is large enough. If the data states
-// another size, Decompress fails before it allocates memory; it never writes more than size bytes. Errors wrap [ErrCorrupt].
+// Decompress decompresses data that [Compress] made from size bytes. It uses buf if that is large
+// enough. If the data states another size, Decompress fails before it allocates memory; it never
+// writes more than size bytes. Errors wrap [ErrCorrupt].
 func Decompress(buf, stored []byte, c Compression, size int) ([]byte, error) {
 	if c != CompressionS2 && c != CompressionZstd {
 		return nil, fmt.Errorf("compression %d, want %d or %d: %w", uint8(c), CompressionS2, CompressionZstd, ErrCorrupt)

@@ -34,7 +34,8 @@ func TestCompressionNames(t *testing.T) {
 	}
 }
 
-// TestCompressOnlyWhereSmaller checks that text is compressed, in a buffer of its exact size, and random data is not.
+// TestCompressOnlyWhereSmaller checks that text is compressed, in a buffer of its exact size, and
+// random data is not.
 func TestCompressOnlyWhereSmaller(t *testing.T) {
 	for _, c := range []Compression{CompressionS2, CompressionZstd} {
 		meta := FrameMeta{First: 1, Count: 50, Kind: EntryNormal}
@@ -85,7 +86,8 @@ func zstdEncode(t testing.TB, body []byte, single bool) []byte {
 	return e.EncodeAll(body, nil)
 }
 
-// TestBombs decodes bodies that expand to more than the frame states. This must fail without allocating that much.
+// TestBombs decodes bodies that expand to more than the frame states. This must fail without
+// allocating that much.
 func TestBombs(t *testing.T) {
 	const bomb, raw = 32 << 20, 50_000
 	zeros := make([]byte, bomb)

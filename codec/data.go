@@ -8,8 +8,8 @@ import (
 // DataHeaderSize is the number of bytes that [SealData] needs at the start of a buffer.
 const DataHeaderSize = 4
 
-// Data is the content of a message that has no frame. Its format depends on the message kind. Like a [Frame] it is immutable
-// and can be shared. Layout, little endian:
+// Data is the content of a message that has no frame. Its format depends on the message kind. Like
+// a [Frame] it is immutable and can be shared. Layout, little endian:
 //
 //	0  4  CRC32C of the payload
 //	4     payload, at least one byte
@@ -17,8 +17,8 @@ const DataHeaderSize = 4
 // The message provides version and size. The zero Data is empty.
 type Data struct{ b []byte }
 
-// SealData turns a buffer into data: [DataHeaderSize] unused bytes, followed by the payload. It writes the checksum into the
-// unused bytes and takes ownership of buf. An empty payload panics.
+// SealData turns a buffer into data: [DataHeaderSize] unused bytes, followed by the payload. It
+// writes the checksum into the unused bytes and takes ownership of buf. An empty payload panics.
 func SealData(buf []byte) Data {
 	if len(buf) <= DataHeaderSize {
 		panic(fmt.Sprintf("BUG: data in a buffer of %d bytes, want more than %d", len(buf), DataHeaderSize))

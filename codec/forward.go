@@ -23,7 +23,8 @@ const (
 	refusalHeaderSize = 26
 )
 
-// Forward is the [Data] of a [MessageForward]: a proposal that another node sends to the leader. Layout, little endian:
+// Forward is the [Data] of a [MessageForward]: a proposal that another node sends to the leader.
+// Layout, little endian:
 //
 //	 0  1  version
 //	 1  1  kind of the entry
@@ -59,8 +60,8 @@ func AppendForward(dst []byte, f *Forward) []byte {
 	return append(dst, f.Data...)
 }
 
-// ReadForward decodes src, which must contain exactly one proposal. The result aliases src. Errors wrap [ErrVersion] or
-// [ErrCorrupt].
+// ReadForward decodes src, which must contain exactly one proposal. The result aliases src. Errors
+// wrap [ErrVersion] or [ErrCorrupt].
 func ReadForward(src []byte) (Forward, error) {
 	header := ForwardHeaderSize
 	switch {
@@ -90,8 +91,8 @@ func ReadForward(src []byte) (Forward, error) {
 // RefusalReason is the reason for which a leader rejects a forwarded proposal.
 type RefusalReason uint8
 
-// The reasons, with the meaning of their Numbers. Except after RefusalUnknown, the proposal was not applied; for a session
-// command, this particular entry was not.
+// The reasons, with the meaning of their Numbers. Except after RefusalUnknown, the proposal was not
+// applied; for a session command, this particular entry was not.
 const (
 	RefusalNotLeader  RefusalReason = 1 // ID of the leader, 0 if unknown; the text is its address
 	RefusalLeadership RefusalReason = 2 // vote of the receiver: term, node, 1 if committed
@@ -102,8 +103,8 @@ const (
 	RefusalApplied    RefusalReason = 7 // session, serial; the message has the applied entry's ID
 	RefusalAnswered   RefusalReason = 8 // session, serial, acknowledged
 	RefusalOther      RefusalReason = 9
-	// RefusalOverload has the nanoseconds that the proposal would need, and those that it has left. It answers only a
-	// [Forward] with a Timeout.
+	// RefusalOverload has the nanoseconds that the proposal would need, and those that it has left.
+	// It answers only a [Forward] with a Timeout.
 	RefusalOverload RefusalReason = 10
 
 	refusalReasonEnd = 11
@@ -123,7 +124,8 @@ type Refusal struct {
 	Text string
 }
 
-// AppendRefusal appends the encoding of r. It shortens a text that is too long. An unknown reason panics.
+// AppendRefusal appends the encoding of r. It shortens a text that is too long. An unknown reason
+// panics.
 func AppendRefusal(dst []byte, r *Refusal) []byte {
 	if r.Reason == 0 || r.Reason >= refusalReasonEnd {
 		panic(fmt.Sprintf("BUG: refusal for reason %d", r.Reason))
@@ -135,7 +137,8 @@ func AppendRefusal(dst []byte, r *Refusal) []byte {
 	return append(dst, r.Text[:min(len(r.Text), RefusalTextMax)]...)
 }
 
-// ReadRefusal decodes src, which must contain exactly one refusal. Errors wrap [ErrVersion], [ErrTooLarge] or [ErrCorrupt].
+// ReadRefusal decodes src, which must contain exactly one refusal. Errors wrap [ErrVersion],
+// [ErrTooLarge] or [ErrCorrupt].
 func ReadRefusal(src []byte) (Refusal, error) {
 	if len(src) > 0 && src[0] != ForwardVersion {
 		return Refusal{}, fmt.Errorf("refusal of version %d, want %d: %w", src[0], ForwardVersion, ErrVersion)

@@ -11,8 +11,8 @@ const ForwardBatchVersion = 1
 // ForwardBatchHeaderSize is the size in bytes of an encoded [ForwardBatch] without its entries.
 const ForwardBatchHeaderSize = 18
 
-// ForwardBatch is the [Data] of a [MessageForwardBatch]: proposals that the leader appends together,
-// or not at all. Layout, little endian:
+// ForwardBatch is the [Data] of a [MessageForwardBatch]: proposals that the leader appends
+// together, or not at all. Layout, little endian:
 //
 //	 0  1  version
 //	 1  1  kind of the entries
@@ -95,7 +95,8 @@ func AppendForwardOutcome(dst []byte, o *ForwardOutcome, before LogID) []byte {
 }
 
 // ReadForwardOutcomes decodes the outcomes of a reply, and calls each for them in order. Their data
-// aliases src. If each returns an error, decoding stops with that error. Other errors wrap [ErrVersion] or [ErrCorrupt].
+// aliases src. If each returns an error, decoding stops with that error. Other errors wrap
+// [ErrVersion] or [ErrCorrupt].
 func ReadForwardOutcomes(src []byte, each func(ForwardOutcome) error) error {
 	switch {
 	case len(src) > 0 && src[0] != ForwardBatchVersion:

@@ -62,7 +62,8 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 }
 
-// TestEntriesCannotGrowIntoEachOther appends to the data of one entry, which must not overwrite the next.
+// TestEntriesCannotGrowIntoEachOther appends to the data of one entry, which must not overwrite the
+// next.
 func TestEntriesCannotGrowIntoEachOther(t *testing.T) {
 	f := sampleFrames()[0].value.seal(t)
 	before := bytes.Clone(f.Bytes())
@@ -284,7 +285,8 @@ func TestCutFrame(t *testing.T) {
 	}
 }
 
-// A frame without entries has 56 bytes, whatever size its description states. Cutting it gives another one.
+// A frame without entries has 56 bytes, whatever size its description states. Cutting it gives
+// another one.
 func TestHeaderFrame(t *testing.T) {
 	m := FrameMeta{Group: 3, Leader: LeaderID{4, 1}, First: 100, Count: 20, Kind: EntryNormal, Size: 12345}
 	f := HeaderFrame(m)

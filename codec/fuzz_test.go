@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Each target decodes the input as it is, and again with corrected size and checksum, since random data rarely has a valid
-// CRC. Encoding a decoded value must give the same bytes.
+// Each target decodes the input as it is, and again with corrected size and checksum, since random
+// data rarely has a valid CRC. Encoding a decoded value must give the same bytes.
 
 func FuzzReadFrame(f *testing.F) {
 	for _, s := range sampleFrames() {
@@ -47,8 +47,8 @@ func checkFrameDecoder(t *testing.T, src []byte) {
 	checkEntries(t, fr)
 }
 
-// checkHeaderFrame checks that a frame without entries equals the result of HeaderFrame for its description, and so do its
-// parts.
+// checkHeaderFrame checks that a frame without entries equals the result of HeaderFrame for its
+// description, and so do its parts.
 func checkHeaderFrame(t *testing.T, fr Frame) {
 	m := fr.Meta()
 	if entries, err := fr.AppendEntries(nil); !errors.Is(err, ErrHeaderOnly) || entries != nil {
@@ -85,7 +85,8 @@ func checkEntries(t *testing.T, fr Frame) {
 	}
 }
 
-// FuzzFrameBody puts the input into a valid frame, to reach the decoding of entries and compressed bodies.
+// FuzzFrameBody puts the input into a valid frame, to reach the decoding of entries and compressed
+// bodies.
 func FuzzFrameBody(f *testing.F) {
 	for _, s := range sampleFrames() {
 		b := s.value.seal(f).Bytes()

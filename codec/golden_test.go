@@ -12,11 +12,12 @@ import (
 	"testing"
 )
 
-// The files in testdata fix the bytes of each format. Use -update only for a new format version or a new sample. Any other
-// difference means that existing logs and peers can't be read any more.
+// The files in testdata fix the bytes of each format. Use -update only for a new format version or
+// a new sample. Any other difference means that existing logs and peers can't be read any more.
 var update = flag.Bool("update", false, "rewrite the golden files of this package")
 
-// golden compares samples with testdata/<format>.golden: a "# name" line, then the data in hexadecimal, 32 bytes per line.
+// golden compares samples with testdata/<format>.golden: a "# name" line, then the data in
+// hexadecimal, 32 bytes per line.
 func golden(t *testing.T, format string, got []named[[]byte]) map[string][]byte {
 	t.Helper()
 	path := filepath.Join("testdata", format+".golden")

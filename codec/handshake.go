@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// ProtocolVersion is the version of the peer protocol. Handshakes with another version are rejected.
+// ProtocolVersion is the version of the peer protocol. Handshakes with another version are
+// rejected.
 const ProtocolVersion = 1
 
 // ClusterIDBytesMax is the maximum size of a cluster name in bytes.
@@ -25,12 +26,13 @@ type Role uint8
 const (
 	// RolePeer is a node that uses the peer protocol.
 	RolePeer Role = 1
-	// RoleAsker is a node that sends one request and disconnects. It may not know which node it asks: To is then 0. Versions
-	// without this role refuse the handshake as corrupt.
+	// RoleAsker is a node that sends one request and disconnects. It may not know which node it
+	// asks: To is then 0. Versions without this role refuse the handshake as corrupt.
 	RoleAsker Role = 2
 )
 
-// Lane is one of the separate streams between two nodes, so that heartbeats never wait behind appends.
+// Lane is one of the separate streams between two nodes, so that heartbeats never wait behind
+// appends.
 type Lane uint8
 
 // The lanes. Each has its own connection in each direction.
@@ -81,11 +83,11 @@ func (s HandshakeStatus) String() string {
 	return fmt.Sprintf("HandshakeStatus(%d)", uint8(s))
 }
 
-// Handshake is the first message of each node on a connection. The accepting node answers with the same fields from its
-// point of view and a status.
+// Handshake is the first message of each node on a connection. The accepting node answers with the
+// same fields from its point of view and a status.
 //
-// HandshakeUnknownPeer with the dialing node's own Incarnation means that another process is already connected under that
-// node ID; Address is then the address of that process.
+// HandshakeUnknownPeer with the dialing node's own Incarnation means that another process is
+// already connected under that node ID; Address is then the address of that process.
 type Handshake struct {
 	Status      HandshakeStatus
 	Role        Role
@@ -94,8 +96,8 @@ type Handshake struct {
 	To          NodeID // intended receiver, 0 if a RoleAsker doesn't know it
 	Incarnation Incarnation
 	ClusterID   string // 1 to ClusterIDBytesMax bytes
-	// Address is the address at which the sender listens, at most AddressBytesMax bytes, or "" if it can't be reached. Nodes
-	// without a membership use it to answer a candidate.
+	// Address is the address at which the sender listens, at most AddressBytesMax bytes, or "" if
+	// it can't be reached. Nodes without a membership use it to answer a candidate.
 	Address string
 }
 
@@ -108,9 +110,9 @@ func (h *Handshake) valid() bool {
 	return h.Status < handshakeStatusEnd && validRole && knownLane && validCluster && validSender
 }
 
-// AppendHandshake appends the encoding of a handshake: magic "MLRC", protocol version (2), status, role, lane, length of the
-// cluster name, length of the address (1 each), from, to (8 each), incarnation (16), cluster name, address, CRC32C of all
-// before. An invalid handshake panics.
+// AppendHandshake appends the encoding of a handshake: magic "MLRC", protocol version (2), status,
+// role, lane, length of the cluster name, length of the address (1 each), from, to (8 each),
+// incarnation (16), cluster name, address, CRC32C of all before. An invalid handshake panics.
 func AppendHandshake(dst []byte, h *Handshake) []byte {
 	if !h.valid() {
 		panic(fmt.Sprintf("BUG: handshake %+v", *h))
@@ -128,8 +130,9 @@ func AppendHandshake(dst []byte, h *Handshake) []byte {
 	return le.AppendUint32(dst, Checksum(dst[start:]))
 }
 
-// ReadHandshake decodes the handshake that src starts with, and returns its size. Errors: [ErrShort] if more data is needed,
-// [ErrVersion], [ErrCorrupt]. A wrong magic is detected at its first wrong byte.
+// ReadHandshake decodes the handshake that src starts with, and returns its size. Errors:
+// [ErrShort] if more data is needed, [ErrVersion], [ErrCorrupt]. A wrong magic is detected at its
+// first wrong byte.
 func ReadHandshake(src []byte) (Handshake, int, error) {
 	n := min(len(src), len(handshakeMagic))
 	if string(src[:n]) != handshakeMagic[:n] {

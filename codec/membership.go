@@ -10,8 +10,8 @@ import (
 // MembershipVersion is the format version of an encoded [Membership].
 const MembershipVersion = 1
 
-// MembershipVersion2 adds the protocol level. It is written only for levels above [Level1], so nodes of that level refuse exactly
-// the logs, snapshots and appends that they must not use.
+// MembershipVersion2 adds the protocol level. It is written only for levels above [Level1], so
+// nodes of that level refuse exactly the logs, snapshots and appends that they must not use.
 const MembershipVersion2 = 2
 
 // Limits of a membership.
@@ -26,41 +26,43 @@ const (
 	MemberDataBytesMax = 255
 )
 
-// Node is a member of a cluster. It is a voter if a [VoterConfig] of the [Membership] lists its ID, otherwise a learner,
-// which receives the log but does not vote.
+// Node is a member of a cluster. It is a voter if a [VoterConfig] of the [Membership] lists its ID,
+// otherwise a learner, which receives the log but does not vote.
 type Node struct {
 	ID      NodeID
 	Address string
-	// Priority determines which voter should lead. Voters with a higher priority start elections earlier, and receive the
-	// leadership once their log is complete. It does not influence votes.
+	// Priority determines which voter should lead. Voters with a higher priority start elections
+	// earlier, and receive the leadership once their log is complete. It does not influence votes.
 	Priority uint8
-	// Witness marks a node that votes and counts for commits, but stores no entries and has no state. It never leads. To
-	// make it an ordinary member, remove it and add a node with a new ID.
+	// Witness marks a node that votes and counts for commits, but stores no entries and has no
+	// state. It never leads. To make it an ordinary member, remove it and add a node with a new ID.
 	Witness bool
 	// Promote marks a learner that the leader makes a voter once it has caught up.
 	Promote bool
-	// Leaving marks a node that will be removed when the current change of the membership is complete.
+	// Leaving marks a node that will be removed when the current change of the membership is
+	// complete.
 	Leaving bool
-	// Incarnation identifies the data directory of the node. It is zero until the cluster has recorded it. From then on all
-	// members reject the node ID with any other directory.
+	// Incarnation identifies the data directory of the node. It is zero until the cluster has
+	// recorded it. From then on all members reject the node ID with any other directory.
 	Incarnation Incarnation
 	// Data belongs to the program, for example a name or the address for clients. A membership that
 	// contains Data needs [Level3].
 	Data string
 }
 
-// Membership lists the nodes of a cluster and defines which of them vote. An election or commit needs a quorum in each of
-// the Configs. There is one config, or several while the membership changes (joint consensus). A membership takes effect as
-// soon as its entry is appended to the log.
+// Membership lists the nodes of a cluster and defines which of them vote. An election or commit
+// needs a quorum in each of the Configs. There is one config, or several while the membership
+// changes (joint consensus). A membership takes effect as soon as its entry is appended to the log.
 type Membership struct {
 	Mode VoteMode
-	// Transient marks a joint membership. Once it is committed, the leader replaces it with a membership that has only its
-	// last config.
+	// Transient marks a joint membership. Once it is committed, the leader replaces it with a
+	// membership that has only its last config.
 	Transient bool
 	Configs   []VoterConfig
 	Nodes     []Node // all voters and learners, sorted by ID
-	// Level is the protocol level that every member must have; 0 means [Level1]. The leader raises it when a feature needs that
-	// and all members are ready. It never decreases, and changes of the membership keep it.
+	// Level is the protocol level that every member must have; 0 means [Level1]. The leader raises
+	// it when a feature needs that and all members are ready. It never decreases, and changes of
+	// the membership keep it.
 	Level Level
 }
 
@@ -74,7 +76,8 @@ func (m *Membership) RaiseLevelForData() {
 	}
 }
 
-// NewMembership returns a membership in which each of the given nodes has one vote, and a majority decides.
+// NewMembership returns a membership in which each of the given nodes has one vote, and a majority
+// decides.
 func NewMembership(mode VoteMode, nodes ...Node) Membership {
 	nodes = slices.Clone(nodes)
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
@@ -107,7 +110,8 @@ func (m *Membership) IsOnlyVoter(id NodeID) bool {
 	return len(m.Configs) > 0 && !slices.ContainsFunc(m.Configs, hasOthers)
 }
 
-// Stays reports whether the node is a voter in the last config, which alone remains after a transient membership.
+// Stays reports whether the node is a voter in the last config, which alone remains after a
+// transient membership.
 func (m *Membership) Stays(id NodeID) bool {
 	return slices.Contains(m.Configs[len(m.Configs)-1].Voters, id)
 }
@@ -121,8 +125,8 @@ func (m *Membership) Node(id NodeID) (Node, bool) {
 	return m.Nodes[i], true
 }
 
-// Validate returns an error if the membership is invalid. It does not check the format of addresses, which depends on the
-// transport; they can be empty.
+// Validate returns an error if the membership is invalid. It does not check the format of
+// addresses, which depends on the transport; they can be empty.
 func (m *Membership) Validate() error {
 	if m.Mode != SeveralLeadersPerTerm && m.Mode != OneLeaderPerTerm {
 		return fmt.Errorf("membership: vote mode %d, want %d (%v) or %d (%v)", uint8(m.Mode),
@@ -169,11 +173,12 @@ func (m *Membership) Validate() error {
 	return nil
 }
 
-// sortedIDs is used to compare two sorted lists in linear time. Peers can send memberships with a thousand voters, and
-// validating one should not take longer than receiving it.
+// sortedIDs is used to compare two sorted lists in linear time. Peers can send memberships with a
+// thousand voters, and validating one should not take longer than receiving it.
 type sortedIDs []NodeID
 
-// advanceTo drops all IDs below id and reports whether id is in the list. Call it with ascending IDs.
+// advanceTo drops all IDs below id and reports whether id is in the list. Call it with ascending
+// IDs.
 func (a *sortedIDs) advanceTo(id NodeID) bool {
 	for len(*a) > 0 && (*a)[0] < id {
 		*a = (*a)[1:]
@@ -246,9 +251,10 @@ func bit(on bool, mask byte) byte {
 	return 0
 }
 
-// AppendMembership appends the encoding of a valid membership: version, level (in version 2), mode, flags, configs (voters, quorum system), nodes
-// (ID, priority, flags, incarnation if set, address, data if set). Counts, IDs and thresholds are uvarints. It has no checksum, because
-// it is part of a frame.
+// AppendMembership appends the encoding of a valid membership: version, level (in version 2), mode,
+// flags, configs (voters, quorum system), nodes (ID, priority, flags, incarnation if set, address,
+// data if set). Counts, IDs and thresholds are uvarints. It has no checksum, because it is part of
+// a frame.
 func AppendMembership(dst []byte, m *Membership) []byte {
 	if m.Level > Level1 {
 		dst = append(dst, MembershipVersion2, byte(m.Level))
@@ -279,8 +285,8 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 	return dst
 }
 
-// ReadMembership decodes the membership that src starts with, and returns its size. The result is valid and does not alias
-// src. Errors wrap [ErrVersion] or [ErrCorrupt].
+// ReadMembership decodes the membership that src starts with, and returns its size. The result is
+// valid and does not alias src. Errors wrap [ErrVersion] or [ErrCorrupt].
 func ReadMembership(src []byte) (Membership, int, error) {
 	r := reader{src: src}
 	level, err := readMembershipLevel(&r)

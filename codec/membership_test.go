@@ -171,7 +171,8 @@ func TestStays(t *testing.T) {
 	}
 }
 
-// TestMembershipLevel: level 1 has the bytes that released versions read, and a higher level has a version that they refuse.
+// TestMembershipLevel: level 1 has the bytes that released versions read, and a higher level has a
+// version that they refuse.
 func TestMembershipLevel(t *testing.T) {
 	m := NewMembership(SeveralLeadersPerTerm, Node{ID: 1, Address: "a"})
 	released := AppendMembership(nil, &m)

@@ -23,13 +23,16 @@ const (
 	MessageAppendReply
 	MessageHeartbeat
 	MessageHeartbeatReply
-	// MessageTransfer asks a peer with a complete log to start an election at once (thesis 3.10, TimeoutNow).
+	// MessageTransfer asks a peer with a complete log to start an election at once (thesis 3.10,
+	// TimeoutNow).
 	MessageTransfer
 	MessageTransferReply
-	// MessageSnapshot contains a chunk of a snapshot, for a peer that needs entries which the leader has purged.
+	// MessageSnapshot contains a chunk of a snapshot, for a peer that needs entries which the
+	// leader has purged.
 	MessageSnapshot
 	MessageSnapshotReply
-	// MessageRead asks the leader for the index that the sender must have applied before a linearizable read.
+	// MessageRead asks the leader for the index that the sender must have applied before a
+	// linearizable read.
 	MessageRead
 	MessageReadReply
 	// MessageForward contains a proposal that a node sends to the leader.
@@ -44,11 +47,14 @@ const (
 	// MessageClock asks a voter for its wall clock.
 	MessageClock
 	MessageClockReply
-	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It needs [Level3], and has no reply.
+	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It needs
+	// [Level3], and has no reply.
 	MessageWithdraw
-	// MessageMemberData asks the leader to make its data the sender's [Node].Data. It needs [Level3], and has no reply.
+	// MessageMemberData asks the leader to make its data the sender's [Node].Data. It needs
+	// [Level3], and has no reply.
 	MessageMemberData
-	// MessageForwardBatch contains several proposals that a node sends to the leader. It needs [Level4]. Its reply may come in parts.
+	// MessageForwardBatch contains several proposals that a node sends to the leader. It needs
+	// [Level4]. Its reply may come in parts.
 	MessageForwardBatch
 	MessageForwardBatchReply
 	// MessageGroups asks a host for the highest ID of any group that it has had. It needs [Level5].
@@ -79,9 +85,11 @@ const (
 	StatusNone Status = 0
 	// StatusOK: the vote is granted, or the log matches up to and including Log.
 	StatusOK Status = 1
-	// StatusConflict: the log does not contain the previous log ID. Log is the position to try next.
+	// StatusConflict: the log does not contain the previous log ID. Log is the position to try
+	// next.
 	StatusConflict Status = 2
-	// StatusRefused: the sender has a greater vote (see Vote), or its leader's lease has not expired.
+	// StatusRefused: the sender has a greater vote (see Vote), or its leader's lease has not
+	// expired.
 	StatusRefused Status = 3
 )
 
@@ -127,8 +135,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 	return bodySize == 0
 }
 
-// Message is a protocol message without the frame or data that may follow it. The connection, not the message, identifies
-// the sender. The meaning of a field depends on the kind:
+// Message is a protocol message without the frame or data that may follow it. The connection, not
+// the message, identifies the sender. The meaning of a field depends on the kind:
 //
 //	            Vote            Log                          Commit      Stream  Stamp
 //	vote        candidate's     candidate's last log ID      -           origin  sent
@@ -164,13 +172,15 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	member      1 if the node was opened as an ordinary member, 2 as a witness, 0 from version 0.1
 //	applying    0 if the state machine keeps up (always before 0.3), 1 if it is behind, 2 if it is stuck
 //
-// Replies echo Stream and Stamp, so that late ones can be recognized. The reply to a granted vote repeats the candidate's
-// vote, so that it can't be mistaken for the reply to another election.
+// Replies echo Stream and Stamp, so that late ones can be recognized. The reply to a granted vote
+// repeats the candidate's vote, so that it can't be mistaken for the reply to another election.
 //
-// PreVote marks a request, and its reply, that only asks whether the vote would be granted (thesis 9.6). Transfer marks a
-// vote request that the leader asked for; voters consider it although that leader's lease has not expired. WantSnapshot, in
-// heartbeat replies, asks the leader for a snapshot because the follower's own is damaged or lost; Commit is then the base
-// of the follower's log, which the snapshot must reach. A follower whose state machine is far behind names a later entry.
+// PreVote marks a request, and its reply, that only asks whether the vote would be granted (thesis
+// 9.6). Transfer marks a vote request that the leader asked for; voters consider it although that
+// leader's lease has not expired. WantSnapshot, in heartbeat replies, asks the leader for a
+// snapshot because the follower's own is damaged or lost; Commit is then the base of the follower's
+// log, which the snapshot must reach. A follower whose state machine is far behind names a later
+// entry.
 //
 // Layout, little endian:
 //
@@ -189,7 +199,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	84  4  reserved, zero; aligns the body to 8 bytes
 //	88     frame or data
 //
-// The checksum covers only the header, so that the size can be trusted before the body has arrived. The body has its own.
+// The checksum covers only the header, so that the size can be trusted before the body has arrived.
+// The body has its own.
 type Message struct {
 	Kind   MessageKind
 	Status Status
@@ -239,8 +250,9 @@ func (m *Message) flags() byte {
 	return flags
 }
 
-// AppendMessage appends the encoding of a message without its body. bodySize is the size of the frame or data that the
-// caller sends after it (see [Packet.Body]), or 0. An invalid message panics; the content of the body is not checked.
+// AppendMessage appends the encoding of a message without its body. bodySize is the size of the
+// frame or data that the caller sends after it (see [Packet.Body]), or 0. An invalid message
+// panics; the content of the body is not checked.
 func AppendMessage(dst []byte, m *Message, bodySize int) []byte {
 	if !m.valid() || !m.Kind.allowsBody(bodySize) {
 		panic(fmt.Sprintf("BUG: %v message with status %v, flags %02x and a body of %d bytes", m.Kind, m.Status, m.flags(), bodySize))
@@ -262,7 +274,8 @@ func AppendMessage(dst []byte, m *Message, bodySize int) []byte {
 	return le.AppendUint32(dst, 0)
 }
 
-// valid reports whether the message can be sent: its kind and mode are known, and its status and flags fit the kind.
+// valid reports whether the message can be sent: its kind and mode are known, and its status and
+// flags fit the kind.
 func (m *Message) valid() bool {
 	switch {
 	case m.Mode > OneLeaderPerTerm,
@@ -287,9 +300,10 @@ func (m *Message) valid() bool {
 	return false
 }
 
-// MessageSize returns the size in bytes of the message that src starts with, including its body. It needs 6 bytes and checks
-// only the version, the kind and the size; [ReadMessage] verifies the header once it is complete. Errors: [ErrShort],
-// [ErrVersion], [ErrTooLarge] if the size exceeds limit, and [ErrCorrupt].
+// MessageSize returns the size in bytes of the message that src starts with, including its body. It
+// needs 6 bytes and checks only the version, the kind and the size; [ReadMessage] verifies the
+// header once it is complete. Errors: [ErrShort], [ErrVersion], [ErrTooLarge] if the size exceeds
+// limit, and [ErrCorrupt].
 func MessageSize(src []byte, limit int) (int, error) {
 	if len(src) < 6 {
 		return 0, ErrShort
@@ -310,10 +324,10 @@ func MessageSize(src []byte, limit int) (int, error) {
 	return int(size), nil
 }
 
-// ReadMessage decodes the message that src starts with, and returns its size, which limit bounds. The frame or data aliases
-// src. Packet.Node is not set. The header is verified before the body has arrived, so a damaged size never makes the caller
-// wait. Errors: [ErrShort], [ErrVersion], [ErrTooLarge], and [ErrCorrupt] if the message, its frame or its data is damaged
-// or inconsistent.
+// ReadMessage decodes the message that src starts with, and returns its size, which limit bounds.
+// The frame or data aliases src. Packet.Node is not set. The header is verified before the body has
+// arrived, so a damaged size never makes the caller wait. Errors: [ErrShort], [ErrVersion],
+// [ErrTooLarge], and [ErrCorrupt] if the message, its frame or its data is damaged or inconsistent.
 func ReadMessage(src []byte, limit int) (Packet, int, error) {
 	n, err := MessageSize(src, limit)
 	if err != nil {
@@ -345,14 +359,15 @@ func ReadMessage(src []byte, limit int) (Packet, int, error) {
 
 // readBodyFrame decodes the frame of an append.
 //
-// It rejects compressed memberships, which no version ever wrote. A node decodes memberships before it knows whether the
-// sender is a valid leader, and a few kilobytes from any sender could decompress to [FrameBodyMax]. Commands are
-// decompressed only after they were accepted.
+// It rejects compressed memberships, which no version ever wrote. A node decodes memberships before
+// it knows whether the sender is a valid leader, and a few kilobytes from any sender could
+// decompress to [FrameBodyMax]. Commands are decompressed only after they were accepted.
 func readBodyFrame(m *Message, body []byte) (Frame, error) {
 	f, size, err := ReadFrame(body)
 	switch {
 	case errors.Is(err, ErrShort) || (err == nil && size != len(body)):
-		// The message is complete, so ErrShort would make the caller wait for bytes that never come.
+		// The message is complete, so ErrShort would make the caller wait for bytes that never
+		// come.
 		return Frame{}, fmt.Errorf("append message has %d bytes after its header, which are not exactly one frame: %w", len(body), ErrCorrupt)
 	case err != nil:
 		return Frame{}, err

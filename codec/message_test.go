@@ -35,7 +35,8 @@ func TestMessageRoundTrip(t *testing.T) {
 	}
 }
 
-// The samples contain each kind, status and type of body, so that tests of all samples are complete.
+// The samples contain each kind, status and type of body, so that tests of all samples are
+// complete.
 func TestSamplesAreComplete(t *testing.T) {
 	kinds, frames, data := map[string]bool{}, 0, map[MessageKind]bool{}
 	for _, s := range sampleMessages(t) {
@@ -339,8 +340,8 @@ func TestFlagsByKind(t *testing.T) {
 	mustPanic(t, "vote mode 4", func() { AppendMessage(nil, &Message{Kind: MessageVote, Mode: 4}, 0) })
 }
 
-// TestLaneByKind checks that requests and replies use the same lane, and that heartbeats share theirs with small messages
-// only.
+// TestLaneByKind checks that requests and replies use the same lane, and that heartbeats share
+// theirs with small messages only.
 func TestLaneByKind(t *testing.T) {
 	want := map[MessageKind]Lane{
 		MessageVote: LaneControl, MessageVoteReply: LaneControl, MessageHeartbeat: LaneControl, MessageHeartbeatReply: LaneControl,

@@ -18,8 +18,8 @@ const (
 	QuorumFlexible QuorumKind = 2
 	// QuorumWeighted is like QuorumFlexible, but each voter counts with its weight.
 	QuorumWeighted QuorumKind = 3
-	// QuorumHierarchical needs Election or Write groups, in each of which enough voters agree. Use it to require several
-	// failure domains.
+	// QuorumHierarchical needs Election or Write groups, in each of which enough voters agree. Use
+	// it to require several failure domains.
 	QuorumHierarchical QuorumKind = 4
 )
 
@@ -38,21 +38,24 @@ func (k QuorumKind) String() string {
 	return fmt.Sprintf("QuorumKind(%d)", uint8(k))
 }
 
-// QuorumSystem defines which sets of voters can elect a leader or commit an entry. Before the engine uses one, it checks
-// that every election quorum has a voter in common with every write quorum.
+// QuorumSystem defines which sets of voters can elect a leader or commit an entry. Before the
+// engine uses one, it checks that every election quorum has a voter in common with every write
+// quorum.
 type QuorumSystem struct {
 	Kind QuorumKind
-	// Election and Write are the thresholds for elections and commits: a number of voters if flexible, a sum of weights if
-	// weighted, a number of groups if hierarchical, and 0 for a majority.
+	// Election and Write are the thresholds for elections and commits: a number of voters if
+	// flexible, a sum of weights if weighted, a number of groups if hierarchical, and 0 for a
+	// majority.
 	Election, Write uint32
-	// Weights are the weights of the voters, in the same order, if weighted. Some can be 0, but not all.
+	// Weights are the weights of the voters, in the same order, if weighted. Some can be 0, but not
+	// all.
 	Weights []uint32
 	// Groups divide the voters, if hierarchical. Each voter is in exactly one.
 	Groups []QuorumGroup
 }
 
-// QuorumGroup is a failure domain of a hierarchical [QuorumSystem]. Its thresholds are numbers of voters. Voters must be
-// sorted and unique.
+// QuorumGroup is a failure domain of a hierarchical [QuorumSystem]. Its thresholds are numbers of
+// voters. Voters must be sorted and unique.
 type QuorumGroup struct {
 	Voters          []NodeID
 	Election, Write uint32
@@ -71,9 +74,10 @@ func MajorityConfig(voters ...NodeID) VoterConfig {
 	return VoterConfig{Voters: voters, Quorum: QuorumSystem{Kind: QuorumMajority}}
 }
 
-// String returns the quorum system and its voters, for example "majority of [1 2 3]", "flexible of [1 2 3 4], election 3,
-// write 2", "weighted of [1 2 3] by [4 4 5], election 5, write 9" or "hierarchical of [1 2] (election 1, write 2) and [3 4]
-// (election 1, write 2), election 2, write 1".
+// String returns the quorum system and its voters, for example "majority of [1 2 3]", "flexible of
+// [1 2 3 4], election 3, write 2", "weighted of [1 2 3] by [4 4 5], election 5, write 9" or
+// "hierarchical of [1 2] (election 1, write 2) and [3 4] (election 1, write 2), election 2, write
+// 1".
 func (c VoterConfig) String() string {
 	q := &c.Quorum
 	var sb strings.Builder
@@ -200,8 +204,8 @@ func readIDs(r *reader) (ids []NodeID) {
 	return ids
 }
 
-// appendQuorum appends the encoding of a quorum system: its kind and, unless that is a majority, both thresholds and the
-// weights or groups (voters and both thresholds each).
+// appendQuorum appends the encoding of a quorum system: its kind and, unless that is a majority,
+// both thresholds and the weights or groups (voters and both thresholds each).
 func appendQuorum(dst []byte, q *QuorumSystem) []byte {
 	dst = append(dst, byte(q.Kind))
 	if q.Kind == QuorumMajority {

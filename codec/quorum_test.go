@@ -111,8 +111,8 @@ func TestVoterConfigString(t *testing.T) {
 	}
 }
 
-// A config equals itself and its clone, but no config that differs in one field. Changing a clone does not change the
-// original.
+// A config equals itself and its clone, but no config that differs in one field. Changing a clone
+// does not change the original.
 func TestVoterConfigEqualClone(t *testing.T) {
 	edits := map[string]func(c *VoterConfig){
 		"voter":           func(c *VoterConfig) { c.Voters[3] = 9 },

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// reader decodes formats of variable length. After a value that does not fit, it returns zeros and sets failed. Frames and
-// messages do not use it: they have fixed offsets, which are faster.
+// reader decodes formats of variable length. After a value that does not fit, it returns zeros and
+// sets failed. Frames and messages do not use it: they have fixed offsets, which are faster.
 type reader struct {
 	src    []byte
 	pos    int
@@ -51,8 +51,8 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// count reads the number of elements that follow, each at least one byte long. It fails if that exceeds limit or the
-// remaining bytes, so that callers can allocate memory for the elements.
+// count reads the number of elements that follow, each at least one byte long. It fails if that
+// exceeds limit or the remaining bytes, so that callers can allocate memory for the elements.
 func (r *reader) count(limit uint64) int {
 	v := r.uvarint()
 	if v > min(limit, uint64(len(r.src)-r.pos)) {

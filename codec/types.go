@@ -13,14 +13,15 @@ type Term uint64
 // Index is the position of an entry in the log. The first is 1; 0 means none.
 type Index uint64
 
-// NodeID identifies a node, together with its data directory. A node that lost its disk needs a new ID. 0 is not a valid ID.
+// NodeID identifies a node, together with its data directory. A node that lost its disk needs a new
+// ID. 0 is not a valid ID.
 type NodeID uint64
 
 // GroupID identifies a Raft group. The groups of a node share its log and transport.
 type GroupID uint64
 
-// LeaderID identifies a leadership by its term and leader. In the mode [SeveralLeadersPerTerm] a term can have several,
-// ordered by node ID.
+// LeaderID identifies a leadership by its term and leader. In the mode [SeveralLeadersPerTerm] a
+// term can have several, ordered by node ID.
 type LeaderID struct {
 	Term Term
 	Node NodeID
@@ -40,15 +41,15 @@ func (l LeaderID) IsZero() bool { return l == LeaderID{} }
 // String returns, for example, "T5-N2" for term 5 and node 2.
 func (l LeaderID) String() string { return fmt.Sprintf("T%d-N%d", l.Term, l.Node) }
 
-// LogID identifies an entry by the leader that proposed it and its index. Entries with equal log IDs are equal (Raft 5.3).
-// The zero value is the position before the first entry.
+// LogID identifies an entry by the leader that proposed it and its index. Entries with equal log
+// IDs are equal (Raft 5.3). The zero value is the position before the first entry.
 type LogID struct {
 	Leader LeaderID
 	Index  Index
 }
 
-// Compare returns -1, 0 or +1. It compares leader IDs, then indexes. A node votes only for candidates whose last log ID is
-// not less than its own (Raft 5.4.1).
+// Compare returns -1, 0 or +1. It compares leader IDs, then indexes. A node votes only for
+// candidates whose last log ID is not less than its own (Raft 5.4.1).
 func (l LogID) Compare(o LogID) int {
 	if c := l.Leader.Compare(o.Leader); c != 0 {
 		return c
@@ -62,8 +63,8 @@ func (l LogID) IsZero() bool { return l == LogID{} }
 // String returns, for example, "T5-N2-17" for index 17.
 func (l LogID) String() string { return fmt.Sprintf("%v-%d", l.Leader, l.Index) }
 
-// Vote is the latest leadership that a node has voted for or followed. Committed is set once a quorum has granted it, which
-// makes Leader the established leader.
+// Vote is the latest leadership that a node has voted for or followed. Committed is set once a
+// quorum has granted it, which makes Leader the established leader.
 type Vote struct {
 	Leader    LeaderID
 	Committed bool
@@ -72,8 +73,8 @@ type Vote struct {
 // IsZero reports whether v is the zero value: the node has never voted.
 func (v Vote) IsZero() bool { return v == Vote{} }
 
-// Compare returns -1, 0 or +1. It compares leader IDs; a committed vote is greater than an uncommitted one. This is the
-// order of votes in the mode [SeveralLeadersPerTerm].
+// Compare returns -1, 0 or +1. It compares leader IDs; a committed vote is greater than an
+// uncommitted one. This is the order of votes in the mode [SeveralLeadersPerTerm].
 func (v Vote) Compare(o Vote) int {
 	if c := v.Leader.Compare(o.Leader); c != 0 {
 		return c
@@ -88,9 +89,10 @@ func (v Vote) Compare(o Vote) int {
 	}
 }
 
-// Covers reports whether a node with vote o can change to v, or already has it. In the mode [SeveralLeadersPerTerm], v must
-// not be less than o. In the mode [OneLeaderPerTerm], a node can't change between two uncommitted votes of the same term,
-// but can change from one to a committed vote.
+// Covers reports whether a node with vote o can change to v, or already has it. In the mode
+// [SeveralLeadersPerTerm], v must not be less than o. In the mode [OneLeaderPerTerm], a node can't
+// change between two uncommitted votes of the same term, but can change from one to a committed
+// vote.
 func (v Vote) Covers(o Vote, mode VoteMode) bool {
 	if v.Leader.Term != o.Leader.Term || mode == SeveralLeadersPerTerm {
 		return v.Compare(o) >= 0
@@ -110,12 +112,13 @@ func (v Vote) String() string {
 	return v.Leader.String()
 }
 
-// VoteMode defines how many leaders a term can have. It can't be changed after a cluster was initialized.
+// VoteMode defines how many leaders a term can have. It can't be changed after a cluster was
+// initialized.
 type VoteMode uint8
 
 const (
-	// SeveralLeadersPerTerm lets a voter change to a candidate with a greater node ID in the same term, so that a split vote
-	// needs no new term.
+	// SeveralLeadersPerTerm lets a voter change to a candidate with a greater node ID in the same
+	// term, so that a split vote needs no new term.
 	SeveralLeadersPerTerm VoteMode = 1
 	// OneLeaderPerTerm is the rule of the Raft paper: a node votes once per term.
 	OneLeaderPerTerm VoteMode = 2
@@ -142,7 +145,8 @@ const (
 	EntryBlank EntryKind = 2
 	// EntryMembership contains an encoded [Membership].
 	EntryMembership EntryKind = 3
-	// EntrySession opens or closes a client session, or contains a proposal that is applied only once (thesis 6.3).
+	// EntrySession opens or closes a client session, or contains a proposal that is applied only
+	// once (thesis 6.3).
 	EntrySession EntryKind = 4
 	// EntryRestore contains a part of a state that replaces that of the state machine.
 	EntryRestore EntryKind = 5
@@ -165,8 +169,8 @@ func (k EntryKind) String() string {
 	return fmt.Sprintf("EntryKind(%d)", uint8(k))
 }
 
-// Commands reports whether entries of this kind contain proposals. A frame can have many of them, and witnesses do not store
-// them.
+// Commands reports whether entries of this kind contain proposals. A frame can have many of them,
+// and witnesses do not store them.
 func (k EntryKind) Commands() bool { return k == EntryNormal || k == EntrySession || k == EntryRestore }
 
 // Entry is a decoded log entry. Data aliases the frame and must not be modified.
@@ -174,13 +178,15 @@ type Entry struct {
 	ID   LogID
 	Kind EntryKind
 	Data []byte
-	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Only a state machine gets it, and only
-	// if the cluster keeps the time: see Config.EntryTime in package engine. Otherwise it is zero. Frames don't contain it.
+	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Only a
+	// state machine gets it, and only if the cluster keeps the time: see Config.EntryTime in
+	// package engine. Otherwise it is zero. Frames don't contain it.
 	Time time.Time
 }
 
-// Incarnation is the random ID of a node's data directory, created with it. Nodes without a directory get a new one at each
-// start. Peers use it to detect that a node ID is used with another directory.
+// Incarnation is the random ID of a node's data directory, created with it. Nodes without a
+// directory get a new one at each start. Peers use it to detect that a node ID is used with another
+// directory.
 type Incarnation [16]byte
 
 // IsZero reports whether i is the zero value.

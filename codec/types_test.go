@@ -11,8 +11,8 @@ func vote(term Term, node NodeID, committed bool) Vote {
 	return Vote{Leader: LeaderID{term, node}, Committed: committed}
 }
 
-// TestVoteCovers checks whether a node can change from the vote of the row to that of the column. Votes are written as term
-// and node, with "+" if committed; "none" is the zero vote.
+// TestVoteCovers checks whether a node can change from the vote of the row to that of the column.
+// Votes are written as term and node, with "+" if committed; "none" is the zero vote.
 func TestVoteCovers(t *testing.T) {
 	votes := []Vote{{}, vote(1, 1, false), vote(1, 1, true), vote(1, 2, false), vote(1, 2, true), vote(2, 1, false), vote(2, 1, true)}
 	tables := map[VoteMode][]string{
@@ -52,8 +52,8 @@ func TestVoteCovers(t *testing.T) {
 	}
 }
 
-// TestVoteCoversIsAnOrder checks that Covers is reflexive, antisymmetric and transitive, so that votes can't form a cycle.
-// With several leaders per term it is also total.
+// TestVoteCoversIsAnOrder checks that Covers is reflexive, antisymmetric and transitive, so that
+// votes can't form a cycle. With several leaders per term it is also total.
 func TestVoteCoversIsAnOrder(t *testing.T) {
 	votes := []Vote{{}}
 	for term := range Term(3) {

@@ -6,9 +6,11 @@ import (
 	"testing"
 )
 
-// A node decodes some data before it knows whether the sender is a member. The cost must not exceed the size of the data.
+// A node decodes some data before it knows whether the sender is a member. The cost must not exceed
+// the size of the data.
 
-// TestCompressedMembershipIsRefused uses a membership of a few kilobytes that would expand to 60 MiB.
+// TestCompressedMembershipIsRefused uses a membership of a few kilobytes that would expand to 60
+// MiB.
 func TestCompressedMembershipIsRefused(t *testing.T) {
 	t.Parallel()
 	const raw = 60 << 20

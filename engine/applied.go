@@ -8,8 +8,8 @@ import (
 
 // WaitApplied returns once this node's state machine has applied all entries up to index, or has
 // restored a snapshot that includes them. Pass the LogID.Index of a write's [Result] to read that
-// write on this node, whichever node of the group took it. Unlike [Raft.EnsureLinearizable], it does
-// not wait for the later writes of other clients.
+// write on this node, whichever node of the group took it. Unlike [Raft.EnsureLinearizable], it
+// does not wait for the later writes of other clients.
 //
 // It sends nothing, and [Config].CallsMax does not apply. Give ctx a deadline, since a node that is
 // cut off, or an index that no write has returned, can make it wait forever.
@@ -17,11 +17,12 @@ import (
 // Don't let many watchers wait for the next index, since every write would wake them all. Use one
 // dispatcher for the node; see "Following changes" in docs/guide.md.
 //
-// On a witness, it returns an error that wraps [ErrNoState]. Elsewhere it always succeeds if the index
-// is already applied. The other errors say nothing about the write, so don't repeat that:
+// On a witness, it returns an error that wraps [ErrNoState]. Elsewhere it always succeeds if the
+// index is already applied. The other errors say nothing about the write, so don't repeat that:
 //
 //   - a [LagError], which wraps the context's error;
-//   - a [RemovedError], an [OtherClusterError] or an [IncarnationError] if the node gets no more entries;
+//   - a [RemovedError], an [OtherClusterError] or an [IncarnationError] if the node gets no more
+//     entries;
 //   - one that wraps [ErrStopped].
 func (r *Raft) WaitApplied(ctx context.Context, index Index) error {
 	if r.cfg.Witness {
@@ -38,7 +39,8 @@ func (r *Raft) WaitApplied(ctx context.Context, index Index) error {
 	return nil
 }
 
-// awaitProgress returns nil when an index may have been applied, or why the caller should stop waiting.
+// awaitProgress returns nil when an index may have been applied, or why the caller should stop
+// waiting.
 func (r *Raft) awaitProgress(ctx context.Context, index Index) error {
 	applier, now := r.loop.Applier, r.publishedStatus.Load()
 	if err := now.RemovedOrExcluded(); err != nil {

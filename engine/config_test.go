@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestConfigRefusals sets each field to a value beyond each of its limits. Open must return the error before it creates a file
-// or opens a port.
+// TestConfigRefusals sets each field to a value beyond each of its limits. Open must return the
+// error before it creates a file or opens a port.
 // TestParseNodes: each mistake is named, with what was expected.
 func TestParseNodes(t *testing.T) {
 	t.Parallel()
@@ -200,8 +200,8 @@ func mustBeUntouched(t *testing.T, by string) {
 	}
 }
 
-// TestListenIsLookedAtFirst: an invalid address, or one that requires Insecure, is rejected before a log is created, and a
-// given log is closed.
+// TestListenIsLookedAtFirst: an invalid address, or one that requires Insecure, is rejected before
+// a log is created, and a given log is closed.
 func TestListenIsLookedAtFirst(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for listen, want := range map[string]error{

@@ -7,9 +7,9 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// SinceLeaderHeard returns how long ago this node last heard from a leader, or was one. It is 0 on a
-// leader. ok is false if neither has happened since [Open], or the node has stopped. It takes no lock
-// and sends nothing, so it may be called for each read.
+// SinceLeaderHeard returns how long ago this node last heard from a leader, or was one. It is 0 on
+// a leader. ok is false if neither has happened since [Open], or the node has stopped. It takes no
+// lock and sends nothing, so it may be called for each read.
 //
 // This does not bound the age of the state: the node may be far behind, or its leader deposed.
 // [Raft.ReadStale] gives that guarantee.
@@ -29,7 +29,8 @@ func (r *Raft) SinceLeaderHeard() (age time.Duration, ok bool) {
 	}
 }
 
-// leaderContact is when a node last heard from a leader: 0 for never, and [consensus.Never] while it leads.
+// leaderContact is when a node last heard from a leader: 0 for never, and [consensus.Never] while
+// it leads.
 //
 // Owner: the loop; any goroutine may read it.
 type leaderContact struct{ at atomic.Int64 }

@@ -96,8 +96,8 @@ func TestDefaultsInComments(t *testing.T) {
 	}
 }
 
-// TestDefaultsInPages: a default that directly follows its field in the manual is the real one,
-// and so is each number in the tables of docs/configuration.md whose row names a field with a default.
+// TestDefaultsInPages: a default that directly follows its field in the manual is the real one, and
+// so is each number in the tables of docs/configuration.md whose row names a field with a default.
 func TestDefaultsInPages(t *testing.T) {
 	t.Parallel()
 	defaults, checked := numericDefaults(t), 0

@@ -15,8 +15,8 @@ import (
 
 const modulePrefix = "github.com/millrace/millrace/"
 
-// parseDir returns the files of the package in a directory, and its names as doc links spell them: Name, Type.Method. Names of
-// fields are false, since go doc doesn't link them.
+// parseDir returns the files of the package in a directory, and its names as doc links spell them:
+// Name, Type.Method. Names of fields are false, since go doc doesn't link them.
 func parseDir(t *testing.T, dir string) (fset *token.FileSet, files []*ast.File, names map[string]bool) {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -131,7 +131,8 @@ func TestDocLinks(t *testing.T) {
 	}
 }
 
-// TestTypesInComments: go doc shows no fields of a type that is declared in another package, so comments repeat them.
+// TestTypesInComments: go doc shows no fields of a type that is declared in another package, so
+// comments repeat them.
 func TestTypesInComments(t *testing.T) {
 	t.Parallel()
 	_, files, _ := parseDir(t, ".")

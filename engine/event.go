@@ -317,7 +317,8 @@ type SnapshotSendEnded struct {
 	Cause    error
 }
 
-// SnapshotInstalled: a snapshot replaced this node's log, and will be loaded into its state machine.
+// SnapshotInstalled: a snapshot replaced this node's log, and will be loaded into its state
+// machine.
 type SnapshotInstalled struct {
 	Snapshot LogID
 	Bytes    int64

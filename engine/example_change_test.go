@@ -43,7 +43,8 @@ func openListening(id engine.NodeID) *engine.Raft {
 	return node
 }
 
-// elected makes a node of a new cluster start an election at once, instead of after a timeout, and returns the leader.
+// elected makes a node of a new cluster start an election at once, instead of after a timeout, and
+// returns the leader.
 func elected(ctx context.Context, node *engine.Raft) (engine.Node, error) {
 	for wait := 50 * time.Millisecond; ; wait *= 2 {
 		_ = node.Trigger().Elect() // fails if it already leads, which the others may not know yet
@@ -80,8 +81,8 @@ func openCluster(ctx context.Context, ids ...engine.NodeID) (nodes map[engine.No
 	return nodes, nodes[first.ID]
 }
 
-// A cluster of one node grows to three voters in one call. The new nodes are learners until they have caught up. The next
-// change is made only if the membership is still the same.
+// A cluster of one node grows to three voters in one call. The new nodes are learners until they
+// have caught up. The next change is made only if the membership is still the same.
 func ExampleRaft_ChangeMembership() {
 	ctx := context.Background()
 	var nodes []*engine.Raft
@@ -119,8 +120,8 @@ func ExampleRaft_ChangeMembership() {
 	// refused, since it was changed: true
 }
 
-// Of four voters, three elect a leader and two commit a write, so writes continue after the loss of two nodes. Quorums that
-// might not intersect are rejected.
+// Of four voters, three elect a leader and two commit a write, so writes continue after the loss of
+// two nodes. Quorums that might not intersect are rejected.
 func ExampleSetQuorum() {
 	ctx := context.Background()
 	nodes, leader := openCluster(ctx, 1, 2, 3, 4)
@@ -143,7 +144,8 @@ func ExampleSetQuorum() {
 	// nothing in common: [[1 2] [3 4]]
 }
 
-// Transfer the leadership before stopping a node: no proposal is lost, and no election timeout passes.
+// Transfer the leadership before stopping a node: no proposal is lost, and no election timeout
+// passes.
 func ExampleRaft_TransferLeadership() {
 	ctx := context.Background()
 	nodes, leader := openCluster(ctx, 1, 2, 3)
@@ -166,7 +168,8 @@ func ExampleRaft_TransferLeadership() {
 	// the error names it: true
 }
 
-// The leader is known to be gone, so a follower is told to take over at once. In this example elections by timeout are off.
+// The leader is known to be gone, so a follower is told to take over at once. In this example
+// elections by timeout are off.
 func ExampleTrigger() {
 	ctx := context.Background()
 	nodes, leader := openCluster(ctx, 1, 2, 3)
@@ -237,7 +240,8 @@ func ExampleRaft_WaitCaughtUp() {
 	// [majority of [1 2]]
 }
 
-// Name all voters at once, give a member a priority, then require the agreement of two voter configs.
+// Name all voters at once, give a member a priority, then require the agreement of two voter
+// configs.
 func ExampleReplaceVoters() {
 	ctx := context.Background()
 	nodes, leader := openCluster(ctx, 1, 2, 3)
@@ -307,8 +311,8 @@ func ExampleRaft_SetSwitches() {
 	// Output: heartbeats are off: true
 }
 
-// A peer returned without the end of its log. If the entries that it had acknowledged may be lost, the leader can replicate to
-// it again.
+// A peer returned without the end of its log. If the entries that it had acknowledged may be lost,
+// the leader can replicate to it again.
 func ExampleTrigger_AllowReversion() {
 	nodes, leader := openCluster(context.Background(), 1, 2, 3)
 	for _, n := range nodes {
@@ -328,7 +332,8 @@ func ExampleTrigger_AllowReversion() {
 	// Output: node 9 is refused: true
 }
 
-// A node with a restored disk waits for entries that only a lost node had. The operator gives them up.
+// A node with a restored disk waits for entries that only a lost node had. The operator gives them
+// up.
 func ExampleTrigger_LiftFloor() {
 	ctx := context.Background()
 	nodes, leader := openCluster(ctx, 1, 2, 3)

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// write proposes data through any node. It repeats the call while that may succeed and can't take effect twice.
+// write proposes data through any node. It repeats the call while that may succeed and can't take
+// effect twice.
 func write(ctx context.Context, node *engine.Raft, data []byte) (engine.Result, error) {
 	for {
 		result, err := node.Submit(ctx, engine.Proposal{Data: data, Forward: true})

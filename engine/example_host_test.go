@@ -118,7 +118,8 @@ func ExampleHost_Events() {
 	// Output: node 1 leads group 7; 0 events were missed
 }
 
-// A group has lost its quorum for good, and its state was restored into a new one. Delete what is left of it.
+// A group has lost its quorum for good, and its state was restored into a new one. Delete what is
+// left of it.
 func ExampleHost_Abandon() {
 	ctx := context.Background()
 	host, shards := openShards(ctx, 1)

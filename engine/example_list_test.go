@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Every method of a node that can fail, and what opens or makes one, has an example of its own; everything else that a
-// program calls is called in one. All of them say what comes out.
+// Every method of a node that can fail, and what opens or makes one, has an example of its own;
+// everything else that a program calls is called in one. All of them say what comes out.
 func TestWhatIsExportedHasAnExample(t *testing.T) {
 	t.Parallel()
 	examples, calls := map[string]bool{}, map[string]bool{}

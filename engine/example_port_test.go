@@ -109,10 +109,10 @@ func finishRequests(web *http.Server) {
 	web.Shutdown(ctx)
 }
 
-// Raft and an HTTP server share one port on each of two nodes. A multiplexer that looks at the first
-// bytes without consuming them needs no Dial: connections of peers begin with "MLRC", or with a TLS
-// handshake. If closing one of its listeners closes the whole port, as with github.com/soheilhy/cmux,
-// close the node last.
+// Raft and an HTTP server share one port on each of two nodes. A multiplexer that looks at the
+// first bytes without consuming them needs no Dial: connections of peers begin with "MLRC", or with
+// a TLS handshake. If closing one of its listeners closes the whole port, as with
+// github.com/soheilhy/cmux, close the node last.
 func ExampleConfig_listener() {
 	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "ports")

@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// queue is a queue of jobs. A worker leases one for some seconds. If it does not complete the job by then, another worker gets it.
+// queue is a queue of jobs. A worker leases one for some seconds. If it does not complete the job
+// by then, another worker gets it.
 type queue struct{ jobs []job }
 
 type job struct {

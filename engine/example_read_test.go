@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// shelf is a state machine that stores one value. It has a lock because it is read while entries are applied.
+// shelf is a state machine that stores one value. It has a lock because it is read while entries
+// are applied.
 type shelf struct {
 	mu    sync.Mutex
 	value string
@@ -67,7 +68,8 @@ func openShelves(ctx context.Context, change func(*engine.Config)) (nodes []*eng
 	return nodes, shelves, leader
 }
 
-// The state machine answers a write. On a node that doesn't lead, the error names the leader and means that nothing was done.
+// The state machine answers a write. On a node that doesn't lead, the error names the leader and
+// means that nothing was done.
 func ExampleRaft_Propose() {
 	ctx := context.Background()
 	nodes, _, leader := openShelves(ctx, func(*engine.Config) {})
@@ -185,8 +187,8 @@ func ExampleRaft_EnsureLinearizable() {
 	// includes the write: true
 }
 
-// If clocks can be trusted to run at about the same rate, the leader can read without a round trip. The read happens within the
-// call, which checks the lease before and after it.
+// If clocks can be trusted to run at about the same rate, the leader can read without a round trip.
+// The read happens within the call, which checks the lease before and after it.
 func ExampleRaft_LeaseRead() {
 	ctx := context.Background()
 	nodes, shelves, leader := openShelves(ctx, func(c *engine.Config) { c.LeaseReads = true })
@@ -286,7 +288,8 @@ func ExampleRaft_Barrier() {
 	// Output: applied: true
 }
 
-// Before an operator stops the leader's machine, the other nodes forget the leader, so that they can elect a new one at once.
+// Before an operator stops the leader's machine, the other nodes forget the leader, so that they
+// can elect a new one at once.
 func ExampleRaft_ForgetLeader() {
 	ctx := context.Background()
 	nodes, _, leader := openShelves(ctx, func(*engine.Config) {})

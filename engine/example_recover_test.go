@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Two of three nodes are lost for good. Examine the remaining one, and create a new cluster from its data.
+// Two of three nodes are lost for good. Examine the remaining one, and create a new cluster from
+// its data.
 func ExampleRecover() {
 	ctx := context.Background()
 	dir, remove := tempDir()

@@ -71,7 +71,8 @@ func ExampleRaft_Ready() {
 	// Output: not a member yet: true
 }
 
-// A process manager asks whether to restart a node. One without a cluster needs no restart, one that has stopped does.
+// A process manager asks whether to restart a node. One without a cluster needs no restart, one
+// that has stopped does.
 func ExampleRaft_Alive() {
 	raftLog := engine.MemoryLog()
 	node, err := engine.Open(engine.Config{

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// deposits is a state machine that adds up amounts, so that an entry that is applied twice changes the result.
+// deposits is a state machine that adds up amounts, so that an entry that is applied twice changes
+// the result.
 type deposits struct{ total int }
 
 func (d *deposits) Apply(entries []engine.Entry, results []engine.Result) error {
@@ -76,7 +77,8 @@ func ExampleSession() {
 	}
 	fmt.Printf("%s\n", result.Data)
 
-	// After a restart, the client continues from the stored state, without knowing whether the command was proposed.
+	// After a restart, the client continues from the stored state, without knowing whether the
+	// command was proposed.
 	session, err = engine.ResumeSession(node, kept)
 	if err != nil {
 		log.Fatal(err)
@@ -135,7 +137,8 @@ func ExampleRaft_OpenSession() {
 	// after GiveUp: []
 }
 
-// A program that keeps state outside the log while it leads proposes on condition that it still does.
+// A program that keeps state outside the log while it leads proposes on condition that it still
+// does.
 func ExampleRaft_ProposeIf() {
 	node, err := alone(&deposits{})
 	if err != nil {
@@ -157,7 +160,8 @@ func ExampleRaft_ProposeIf() {
 	// leadership error: true
 }
 
-// Committed is called before the answer: the entry can't be lost any more, but its result is not known yet.
+// Committed is called before the answer: the entry can't be lost any more, but its result is not
+// known yet.
 func ExampleRaft_Submit() {
 	node, err := alone(&deposits{})
 	if err != nil {
@@ -220,7 +224,8 @@ func ExampleForwarding() {
 		defer node.Close()
 	}
 	for _, node := range nodes {
-		// Only one of them leads. If the leader changes now, Do continues with the next one, and the amount still counts once.
+		// Only one of them leads. If the leader changes now, Do continues with the next one, and
+		// the amount still counts once.
 		session, err := node.OpenSession(ctx, engine.Forwarding())
 		if err != nil {
 			log.Fatal(err)
@@ -243,8 +248,9 @@ func ExampleForwarding() {
 	// 35
 }
 
-// Clients of a server repeat a request if they get no answer, at any node, even while the first one still works on it. A
-// request names its session and the number of its command. The nodes store nothing about the client.
+// Clients of a server repeat a request if they get no answer, at any node, even while the first one
+// still works on it. A request names its session and the number of its command. The nodes store
+// nothing about the client.
 func ExampleRaft_ProposeOnce() {
 	type request struct {
 		session engine.SessionID // opened by the client's first request

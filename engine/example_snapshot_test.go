@@ -14,8 +14,9 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// lines is a state machine that stores every entry as a line of text, with line breaks replaced by spaces. A snapshot is a
-// slice, to which later entries only append, so it costs nothing and can be written while entries are applied.
+// lines is a state machine that stores every entry as a line of text, with line breaks replaced by
+// spaces. A snapshot is a slice, to which later entries only append, so it costs nothing and can be
+// written while entries are applied.
 type lines struct {
 	mu    sync.Mutex
 	lines []string
@@ -90,7 +91,8 @@ func tempDir() (dir string, remove func()) {
 	return dir, func() { os.RemoveAll(dir) }
 }
 
-// Take a snapshot and purge the log behind it. The node starts from the snapshot when it is opened again.
+// Take a snapshot and purge the log behind it. The node starts from the snapshot when it is opened
+// again.
 func ExampleTrigger_Snapshot() {
 	ctx := context.Background()
 	dir, remove := tempDir()

@@ -42,7 +42,8 @@ func ExampleOpen() {
 	// beyond loopback only with Insecure: true
 }
 
-// Initialize one node of a new cluster. A program that does so at each start ignores ErrInitialized.
+// Initialize one node of a new cluster. A program that does so at each start ignores
+// ErrInitialized.
 func ExampleRaft_Initialize() {
 	ctx := context.Background()
 	nodes, _ := openCluster(ctx, 1, 2, 3) // which initializes node 1

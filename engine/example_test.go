@@ -59,8 +59,8 @@ func (counter) Apply(entries []engine.Entry, results []engine.Result) error {
 	return nil
 }
 
-// sliceLog is a log for one group that stores frames in a slice. Everything counts as flushed at once: it is as durable as the
-// process.
+// sliceLog is a log for one group that stores frames in a slice. Everything counts as flushed at
+// once: it is as durable as the process.
 type sliceLog struct {
 	incarnation codec.Incarnation
 	flushed     func(uint64, error)

@@ -33,7 +33,8 @@ func (l *lock) Tick(entry engine.Entry) error {
 	return nil
 }
 
-// A lock with a lease, whose nodes are opened with Config.EntryTime. To test a state machine, give it entries with any times.
+// A lock with a lease, whose nodes are opened with Config.EntryTime. To test a state machine, give
+// it entries with any times.
 func ExampleTicker() {
 	var sm engine.Ticker = new(lock)
 	start := time.Date(2026, 12, 23, 8, 0, 0, 0, time.UTC)

@@ -18,7 +18,8 @@ type forwardCall struct {
 	*caller
 	sending
 	request replica.Forward
-	// timeout is for [Config].ForwardTimeout. It is nil until a context has had no earlier deadline.
+	// timeout is for [Config].ForwardTimeout. It is nil until a context has had no earlier
+	// deadline.
 	timeout *time.Timer
 }
 

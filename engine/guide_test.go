@@ -27,7 +27,8 @@ func TestGuideStateMachine(t *testing.T) {
 	})
 }
 
-// TestExampleStateMachine does the same for the one in the examples, including a snapshot of an empty state.
+// TestExampleStateMachine does the same for the one in the examples, including a snapshot of an
+// empty state.
 func TestExampleStateMachine(t *testing.T) {
 	storagetest.StateMachine(t, storagetest.MachineConfig{
 		New: func(testing.TB) storagetest.MachinePlace {

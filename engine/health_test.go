@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestHealthBeforeASnapshot: a state machine that waits for a snapshot can't be read. TestCloseDuringARestore covers one that
-// is loading it.
+// TestHealthBeforeASnapshot: a state machine that waits for a snapshot can't be read.
+// TestCloseDuringARestore covers one that is loading it.
 func TestHealthBeforeASnapshot(t *testing.T) {
 	t.Parallel()
 	r, err := Open(Config{NodeID: 1, ClusterID: "alone", Log: MemoryLog(), Listen: "127.0.0.1:0"}, idle{})
@@ -37,7 +37,8 @@ func TestHealthBeforeASnapshot(t *testing.T) {
 	}
 }
 
-// TestHostIsReadyWithoutALostGroup: a group that has no quorum for long doesn't keep clients from the others.
+// TestHostIsReadyWithoutALostGroup: a group that has no quorum for long doesn't keep clients from
+// the others.
 func TestHostIsReadyWithoutALostGroup(t *testing.T) {
 	t.Parallel()
 	self := Node{ID: 1, Address: loopback.Address(t)}

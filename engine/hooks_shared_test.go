@@ -24,7 +24,8 @@ func (r *Raft) Uncommitted(ctx context.Context, peer NodeID) map[GroupID]Index {
 	return r.owner.uncommitted(ctx, peer)
 }
 
-// Yielding returns what the loop would yield for, and whether it has ever yielded. It must run in the loop.
+// Yielding returns what the loop would yield for, and whether it has ever yielded. It must run in
+// the loop.
 func (r *Raft) Yielding() (waiting host.Proposals, hasYielded bool) {
 	return r.loop.Proposals(), !reflect.ValueOf(r.loop.yielder).IsZero()
 }

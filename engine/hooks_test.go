@@ -25,7 +25,8 @@ func (r *Raft) Stages() node.Stages         { return r.loop.stages }
 // SetDataFS makes [Open] and [OpenHost] look for [Config].Dir in a file system.
 func (c *Config) SetDataFS(fsys vfs.FS) { c.fs = fsys }
 
-// InitializeUnasked initializes a node without asking its peers, as if they could not be reached or were initialized at the same moment.
+// InitializeUnasked initializes a node without asking its peers, as if they could not be reached or
+// were initialized at the same moment.
 func (r *Raft) InitializeUnasked(ctx context.Context, m Membership) error {
 	call := newCaller("")
 	return r.requestDurable(ctx, call, replica.Initialize{Caller: call, Membership: &m})
@@ -41,7 +42,8 @@ func (r *Raft) OpenSessionAsync(id SessionID, fn func(Result, error)) error {
 	return r.intake.SubmitAsync(&pipeline.Proposal{Data: registration(id, &r.cfg), Kind: codec.EntrySession}, fn)
 }
 
-// Describe and RecoverOn are parts of [StoppedNode.Examine] and [Recover], on a file system in memory.
+// Describe and RecoverOn are parts of [StoppedNode.Examine] and [Recover], on a file system in
+// memory.
 var Describe = describe
 
 func RecoverOn(cfg Config, disk vfs.FS, from StoppedNode) error {

@@ -43,8 +43,8 @@ func (h *Host) Groups() (all []GroupStatus) {
 	return all
 }
 
-// IsRemoved is like [GroupStatus].Removed, but also holds while a removed group is open again, until
-// a leader has sent it a membership.
+// IsRemoved is like [GroupStatus].Removed, but also holds while a removed group is open again,
+// until a leader has sent it a membership.
 func (h *Host) IsRemoved(group GroupID) bool {
 	// The log can't tell for an open member, which may have stored a vote.
 	if r, open := h.Group(group); open {
@@ -97,8 +97,8 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error {
 // To delete a group, call [Raft.Dissolve] on its leader, and then Abandon on each host, beginning
 // with that one; see "Deleting a group" in docs/groups.md. A host that was down meanwhile and opens
 // the group, while the others don't, reports [EventRemoved] after about five times
-// [Config].ElectionTimeoutMax. If a host opens a group that it has abandoned, the member stays empty
-// and waits for a leader.
+// [Config].ElectionTimeoutMax. If a host opens a group that it has abandoned, the member stays
+// empty and waits for a leader.
 //
 // If a group has permanently lost its quorum, while other groups on the same hosts keep running,
 // first recover its state into a new group:
@@ -178,8 +178,8 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 	return h.storage.Removed(group)
 }
 
-// FinishRemoval deletes any snapshots that [Host.Remove] or [Host.Abandon] had to leave, and returns
-// nil if none is left. The host also tries that by itself.
+// FinishRemoval deletes any snapshots that [Host.Remove] or [Host.Abandon] had to leave, and
+// returns nil if none is left. The host also tries that by itself.
 //
 // Errors: an [ArgumentError] unless [Host.Groups] says that the group is removed; one that wraps
 // [ErrStopped]; an I/O error.
@@ -263,7 +263,8 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	cfg.JoinAsLearner = false
 	cfg.Compare = CompareOff
 
-	// The program has not opened this member, so its logger, observers and timing callbacks are left out. Its events still reach the host's streams.
+	// The program has not opened this member, so its logger, observers and timing callbacks are
+	// left out. Its events still reach the host's streams.
 	cfg.Logger = nil
 	cfg.Observers = nil
 	cfg.Stages = nil

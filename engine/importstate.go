@@ -39,12 +39,14 @@ const importIndexMax Index = 1 << 61
 //
 // Errors:
 //
-//   - a [ConfigError]; an [ArgumentError] for a nil reader, or an index that is 0 or above 2^61; one
-//     that wraps [ErrMembership] for an address that can't be dialed, or [fs.ErrExist] for a directory
-//     or an OnDisk state machine that is not empty, or [ErrNotSnapshotter] or [ErrNotAdopter]. Nothing has changed.
-//   - the reader's error, or a [StateMachineError] if sm can't load the state. The directory is still empty.
-//   - an I/O error, or one of the snapshot's WriteTo. [Open] rejects the directory, as it does after a
-//     crash. Call ImportState again, which deletes the unfinished files.
+//   - a [ConfigError]; an [ArgumentError] for a nil reader, or an index that is 0 or above 2^61;
+//     one that wraps [ErrMembership] for an address that can't be dialed, or [fs.ErrExist] for a
+//     directory or an OnDisk state machine that is not empty, or [ErrNotSnapshotter] or
+//     [ErrNotAdopter]. Nothing has changed.
+//   - the reader's error, or a [StateMachineError] if sm can't load the state. The directory is
+//     still empty.
+//   - an I/O error, or one of the snapshot's WriteTo. [Open] rejects the directory, as it does
+//     after a crash. Call ImportState again, which deletes the unfinished files.
 func ImportState(cfg Config, sm StateMachine, state io.Reader, at Index, address string) error {
 	s := GroupState{StateMachine: sm, State: state, At: at}
 	if _, exported := state.(*Exported); !exported {

@@ -75,8 +75,8 @@ func TestLeaseEndsWhileTheMachineSleeps(t *testing.T) {
 	})
 }
 
-// TestVoteModesThatDisagree: two nodes that were initialized with different modes drop each other's messages, count that, and
-// log it once.
+// TestVoteModesThatDisagree: two nodes that were initialized with different modes drop each other's
+// messages, count that, and log it once.
 func TestVoteModesThatDisagree(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -110,9 +110,9 @@ func TestVoteModesThatDisagree(t *testing.T) {
 	})
 }
 
-// TestLateFrameDoesNotEnterTheLog: a deposed leader's append arrives in the round in which its successor gives up a transfer,
-// and so appends an entry of its own. The successor must reject the frame and write its entry, wherever the frame begins, and
-// its log must open again.
+// TestLateFrameDoesNotEnterTheLog: a deposed leader's append arrives in the round in which its
+// successor gives up a transfer, and so appends an entry of its own. The successor must reject the
+// frame and write its entry, wherever the frame begins, and its log must open again.
 func TestLateFrameDoesNotEnterTheLog(t *testing.T) {
 	for _, ahead := range []codec.Index{0, 1, 2} {
 		t.Run(fmt.Sprint("ahead=", ahead), func(t *testing.T) {

@@ -10,16 +10,16 @@ import (
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
 // A cluster also has a level, which all of its members must support. It stays 1 until a feature
-// such as [Config].EntryTime or MemberData requires more, to keep downgrades possible.
-// The leader raises it once every member has announced the level. It doesn't wait for a learner, or a
-// voter of a new cluster, that has never connected. After [Recover], or [Import] of a state with a
-// time, the new cluster has the old one's level, but at most 2.
+// such as [Config].EntryTime or MemberData requires more, to keep downgrades possible. The leader
+// raises it once every member has announced the level. It doesn't wait for a learner, or a voter of
+// a new cluster, that has never connected. After [Recover], or [Import] of a state with a time, the
+// new cluster has the old one's level, but at most 2.
 //
 // A new version in the handshake would cut off older nodes, so nodes announce their level instead.
 // They do so after every broken connection, since a peer may have restarted as another version.
 // Announcements can be stale, so safety does not depend on them. The cluster's level is a field of
-// the membership, which takes effect in log order and is part of every snapshot. An older node can't
-// decode such a membership, so it rejects the data instead of misreading it.
+// the membership, which takes effect in log order and is part of every snapshot. An older node
+// can't decode such a membership, so it rejects the data instead of misreading it.
 type Level = codec.Level
 
 // LevelError says that a node has a lower protocol level than its cluster. A leader returns it from

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestLogLevelsOfComponents: each component has its own level, which can be changed at run time, and the handler's level still
-// applies.
+// TestLogLevelsOfComponents: each component has its own level, which can be changed at run time,
+// and the handler's level still applies.
 func TestLogLevelsOfComponents(t *testing.T) {
 	t.Parallel()
 	var lines bytes.Buffer

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/internal/share"
 )
 
-// The histories rarely show this, since no virtual time passes between a member's last round and the
-// close of its mailbox.
+// The histories rarely show this, since no virtual time passes between a member's last round and
+// the close of its mailbox.
 func TestClosedMailboxGivesItsBytesBack(t *testing.T) {
 	const bytesMax = 1 << 20
 	part := share.NewLimit(bytesMax).Part()

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// The pages in docs/ quote these functions. They need other machines, so they are compiled but not run.
+// The pages in docs/ quote these functions. They need other machines, so they are compiled but not
+// run.
 var _ = []func(){openWithTLS, createGroup}
 
 // A node with certificates; netio/README.md shows how to create them.

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// TestMembersThatListenEverywhere: nodes on several machines that all report 0.0.0.0:7001 can't find each other, and the error
-// says why.
+// TestMembersThatListenEverywhere: nodes on several machines that all report 0.0.0.0:7001 can't
+// find each other, and the error says why.
 func TestMembersThatListenEverywhere(t *testing.T) {
 	t.Parallel()
 	m := NewMembership(Node{ID: 1, Address: "[::]:7001"}, Node{ID: 2, Address: "0.0.0.0:7001"})

@@ -21,11 +21,13 @@ func (s *halted) Apply([]engine.Entry, []engine.Result) error {
 	return nil
 }
 
-// TestCallersCountUntilTheyAreAnswered: with a blocked state machine, a leader accepts only as many proposals as its limits
-// permit, even if they are small and committed, and answers each once the state machine continues.
+// TestCallersCountUntilTheyAreAnswered: with a blocked state machine, a leader accepts only as many
+// proposals as its limits permit, even if they are small and committed, and answers each once the
+// state machine continues.
 func TestCallersCountUntilTheyAreAnswered(t *testing.T) {
 	const unapplied, intake = 1 << 20, 256 << 10
-	// What the intake holds beside what was taken, and one intake that was taken when there was still room.
+	// What the intake holds beside what was taken, and one intake that was taken when there was
+	// still room.
 	const most = (unapplied+2*intake)/pipeline.EntryOverhead + 1
 	data, sessions := make([]byte, 8), engine.SessionID(0)
 	for name, propose := range map[string]func(*engine.Raft, func(engine.Result, error)) error{
@@ -69,7 +71,8 @@ func TestCallersCountUntilTheyAreAnswered(t *testing.T) {
 	}
 }
 
-// TestBoundsHoldWhatANodeTakes fills each queue that [Config] limits, and compares the live memory with the sum of the limits.
+// TestBoundsHoldWhatANodeTakes fills each queue that [Config] limits, and compares the live memory
+// with the sum of the limits.
 func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 	const unapplied, intake, recent = 24 << 20, 4 << 20, 4 << 20
 	for _, c := range []struct {
@@ -78,7 +81,8 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 		hangs, stands bool // the disk; the state machine
 		least, most   int  // bytes that are live
 	}{
-		// They are counted as if each had a caller who waits, with room for his answer; a function takes a fifth of that.
+		// They are counted as if each had a caller who waits, with room for his answer; a function
+		// takes a fifth of that.
 		{name: "small entries wait for the state machine", size: 8, stands: true, least: unapplied / 8, most: unapplied + 2*intake + recent},
 		{name: "large entries wait for the state machine", size: 1 << 20, stands: true, least: unapplied / 2, most: unapplied + 2*intake + recent},
 		{name: "large entries wait for the disk", size: 1 << 20, hangs: true, least: unapplied / 2, most: unapplied + 2*intake + recent},
@@ -120,7 +124,8 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 	}
 }
 
-// fillUp proposes until this many bytes were accepted or, if something blocks the node, until it accepts nothing more.
+// fillUp proposes until this many bytes were accepted or, if something blocks the node, until it
+// accepts nothing more.
 func fillUp(t *testing.T, r *engine.Raft, data []byte, bytes int, heldUp bool) {
 	t.Helper()
 	for taken := 0; taken < bytes; {

@@ -55,7 +55,8 @@ type Metrics struct {
 // from any goroutine.
 type TransportCounter interface{ Stats() netio.Stats }
 
-// LogCounter is a [Log] with counters, such as the default one. Stats may be called from any goroutine.
+// LogCounter is a [Log] with counters, such as the default one. Stats may be called from any
+// goroutine.
 type LogCounter interface{ Stats() wal.Stats }
 
 // Office is a node's role in its group.
@@ -147,7 +148,8 @@ type Admission struct {
 	// node to be forwarded. OldestWait is how long the first of them has waited on a leader.
 	Waiting    int
 	OldestWait time.Duration
-	// Delayed counts the calls that were admitted after a wait, and Delay is the sum of their waits.
+	// Delayed counts the calls that were admitted after a wait, and Delay is the sum of their
+	// waits.
 	Delayed uint64
 	Delay   time.Duration
 	// DeferredBytes is the part of [Queues].UncommittedBytes that is not in the log yet: proposals
@@ -387,7 +389,8 @@ type HostMetrics struct {
 	WAL *wal.Stats
 }
 
-// SharedQueues has the number of bytes in the queues of all groups of a host. [Queues] describes each.
+// SharedQueues has the number of bytes in the queues of all groups of a host. [Queues] describes
+// each.
 type SharedQueues struct{ IntakeBytes, ReceiveBytes, UnappliedBytes, ForwardedBytes, TakenBytes int }
 
 // GroupMetrics describes an open group on a [Host]. [Raft.Metrics] says more about one group.
@@ -573,8 +576,8 @@ func (h *Host) Metrics() HostMetrics {
 type EventTotal struct {
 	// Count is the number of events since the node or host was opened.
 	Count uint64
-	// Latest is the time of the latest event by this machine's clock, or zero if there was none. For
-	// [EventRejoined] it is the time of the last repair, even if that was before a restart.
+	// Latest is the time of the latest event by this machine's clock, or zero if there was none.
+	// For [EventRejoined] it is the time of the last repair, even if that was before a restart.
 	Latest time.Time
 }
 

@@ -143,7 +143,8 @@ func TestNearMisses(t *testing.T) {
 	}
 }
 
-// TestNearMissWithoutALogger is seen in the default logger, which other tests must not use meanwhile.
+// TestNearMissWithoutALogger is seen in the default logger, which other tests must not use
+// meanwhile.
 func TestNearMissWithoutALogger(t *testing.T) {
 	var said bytes.Buffer
 	defer slog.SetDefault(slog.Default())

@@ -13,9 +13,10 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// TestOwnTransportSpeaksForItsLog: a cluster with a custom transport continues after its leader has recorded the members'
-// incarnations, whichever node leads. A transport that presents another incarnation than its log's is cut off at that moment,
-// and proposals there end only with their contexts.
+// TestOwnTransportSpeaksForItsLog: a cluster with a custom transport continues after its leader has
+// recorded the members' incarnations, whichever node leads. A transport that presents another
+// incarnation than its log's is cut off at that moment, and proposals there end only with their
+// contexts.
 func TestOwnTransportSpeaksForItsLog(t *testing.T) { synctest.Test(t, testOwnTransportSpeaksForItsLog) }
 
 func testOwnTransportSpeaksForItsLog(t *testing.T) {

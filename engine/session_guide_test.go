@@ -48,7 +48,8 @@ func TestGuideResumesAtAFollower(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			// A store that timed out may have the command, and a command that is too large must not loop.
+			// A store that timed out may have the command, and a command that is too large must not
+			// loop.
 			for cause, data := range map[error][]byte{context.DeadlineExceeded: order("unstored", 1), engine.ErrTooLarge: make([]byte, 17<<20)} {
 				_, err = storeAndSend(t.Context(), s, data, func(command) error {
 					if cause == engine.ErrTooLarge {

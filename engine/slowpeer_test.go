@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// slowPeer is a cluster in virtual time whose leader sends a snapshot to a peer, and makes no progress with that.
+// slowPeer is a cluster in virtual time whose leader sends a snapshot to a peer, and makes no
+// progress with that.
 type slowPeer struct {
 	*testbed.Cluster
 	leader *engine.Raft

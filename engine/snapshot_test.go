@@ -22,8 +22,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestIntervalAcrossRestarts: a node that never runs for as long as SnapshotPolicy.Interval still takes its snapshots, and no
-// more than those.
+// TestIntervalAcrossRestarts: a node that never runs for as long as SnapshotPolicy.Interval still
+// takes its snapshots, and no more than those.
 func TestIntervalAcrossRestarts(t *testing.T) {
 	t.Parallel()
 	const interval = time.Hour
@@ -40,8 +40,8 @@ func TestIntervalAcrossRestarts(t *testing.T) {
 			testbed.Put(t, r, []byte("x"))
 			return r
 		}
-		// age makes the files whose names end in suffix older by the given duration, while the node is
-		// closed.
+		// age makes the files whose names end in suffix older by the given duration, while the node
+		// is closed.
 		age := func(r *engine.Raft, suffix string, by time.Duration) {
 			t.Helper()
 			if err := r.Close(); err != nil {
@@ -89,7 +89,8 @@ func TestIntervalAcrossRestarts(t *testing.T) {
 	}
 }
 
-// TestEntriesBehindASnapshotGoFirst: a log that needs space gives up what Config.Keep keeps, even if there is no room for a new snapshot.
+// TestEntriesBehindASnapshotGoFirst: a log that needs space gives up what Config.Keep keeps, even
+// if there is no room for a new snapshot.
 func TestEntriesBehindASnapshotGoFirst(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -154,8 +155,8 @@ func testPiecesOfAStaleLeaderAreRefused(t *testing.T) {
 	}
 }
 
-// TestRestoreAcrossARestart: the log of a cleanly closed leader, which resumes under its old leader ID, has the beginning of a
-// state. The rest never comes.
+// TestRestoreAcrossARestart: the log of a cleanly closed leader, which resumes under its old leader
+// ID, has the beginning of a state. The rest never comes.
 func TestRestoreAcrossARestart(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})

@@ -60,8 +60,8 @@ func (c *Config) dataFS() vfs.FS {
 // repairsItself reports whether the configuration lets a node replace itself.
 func (c *Config) repairsItself() bool { return c.NodeID == 0 && len(c.Join) > 0 }
 
-// generatesID reports whether the node's ID comes from its directory. A program's own log or transport
-// was made for a given ID.
+// generatesID reports whether the node's ID comes from its directory. A program's own log or
+// transport was made for a given ID.
 func (c *Config) generatesID() bool {
 	return c.repairsItself() || (c.NodeID == 0 && c.Log == nil && c.Transport == nil)
 }

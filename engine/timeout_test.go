@@ -121,7 +121,8 @@ func TestGuideRepeatsUnderTheSerial(t *testing.T) {
 				t.Errorf("the second caller got %v, want an unknown outcome", err)
 			}
 		}()
-		// A real retry has the same data. Another ID shows that it is the session that pays only once.
+		// A real retry has the same data. Another ID shows that it is the session that pays only
+		// once.
 		result, err := repeat(t.Context(), s, serial, order("retry", 10))
 		if err != nil || string(result.Data) != "total 10" {
 			t.Errorf("the retry ended with %q, %v, want the total 10", result.Data, err)

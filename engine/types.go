@@ -85,7 +85,8 @@ type (
 	// the disk space available to it, or four fifths while it is within [LogKeep]. If the free
 	// space is unknown, as for a custom Log, it also happens when the backlog exceeds both LogKeep
 	// and 256 MiB. On a [Host], the backlogs of all groups count together. The follower never asks
-	// for a snapshot during Restore, or if applying the backlog is faster than its last Restore was.
+	// for a snapshot during Restore, or if applying the backlog is faster than its last Restore
+	// was.
 	Snapshotter = pipeline.Snapshotter
 
 	// SnapshotSource is the state that [Snapshotter].Snapshot captured.
@@ -141,9 +142,9 @@ type (
 	//
 	// bbolt 1.4.3: use a read transaction for each snapshot, and leave NoSync off. Set
 	// InitialMmapSize above the size that the file will ever reach, such as 64 GiB; on Linux the
-	// file still grows only as needed. Otherwise bbolt has to remap the file, and Apply stalls until
-	// all snapshots are closed. Pages that an open snapshot reads can't be reused. In Restore,
-	// insert the keys in ascending order, since random inserts into a new bucket are slow.
+	// file still grows only as needed. Otherwise bbolt has to remap the file, and Apply stalls
+	// until all snapshots are closed. Pages that an open snapshot reads can't be reused. In
+	// Restore, insert the keys in ascending order, since random inserts into a new bucket are slow.
 	//
 	// SQLite 3.54.1, with mattn/go-sqlite3 1.14.53: open it with _journal_mode=WAL and
 	// _synchronous=FULL. Without WAL mode, an open snapshot makes writes fail with "database is
@@ -153,8 +154,9 @@ type (
 	// first read, not at BEGIN.
 	OnDisk = pipeline.OnDisk
 
-	// BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it applies
-	// further entries. Without it, no write is answered while a periodic snapshot calls Sync.
+	// BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it
+	// applies further entries. Without it, no write is answered while a periodic snapshot calls
+	// Sync.
 	//
 	//	type BackgroundSyncer interface {
 	//		OnDisk
@@ -189,8 +191,8 @@ type (
 	//
 	// EstimateStateBytes returns the approximate size of a snapshot, such as that of the database's
 	// files, or 0 if that is unknown. It is called after each snapshot, on any goroutine, and even
-	// during Apply or Restore. It may read the disk, but the log is purged only after it has returned.
-	// A type that wraps a SizeEstimator should forward the method.
+	// during Apply or Restore. It may read the disk, but the log is purged only after it has
+	// returned. A type that wraps a SizeEstimator should forward the method.
 	SizeEstimator = pipeline.SizeEstimator
 
 	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which
@@ -206,7 +208,8 @@ type (
 	// Applied must return it from then on.
 	Adopter = pipeline.Adopter
 
-	// StateChecker is a [Snapshotter] that can check whether it could load a state; see [Raft.Restore].
+	// StateChecker is a [Snapshotter] that can check whether it could load a state; see
+	// [Raft.Restore].
 	//
 	//	type StateChecker interface {
 	//		Snapshotter
@@ -241,10 +244,12 @@ type (
 	//
 	// Tick works like Apply for an entry that nobody proposed: it has an ID and a Time, and no
 	// data. An [OnDisk] state machine stores that ID, too. [Open] and [Host.Open] refuse a Ticker
-	// if EntryTime is not set. Tick runs only once per interval, so Apply must still check deadlines.
+	// if EntryTime is not set. Tick runs only once per interval, so Apply must still check
+	// deadlines.
 	Ticker = pipeline.Ticker
 
-	// Comparison selects what nodes compare to detect state machines that differ; see [Config].Compare.
+	// Comparison selects what nodes compare to detect state machines that differ; see
+	// [Config].Compare.
 	Comparison = pipeline.Comparison
 
 	// Entry is a committed entry:
@@ -400,10 +405,10 @@ type (
 	//   - Addr returns the address at which peers reach this node, once Start has returned.
 	//   - Close ends all connections, and returns when all goroutines of the transport have ended.
 	//
-	// Nodes exchange control messages in addition to Raft's; engine/internal/control lists them. Most have
-	// bit 63 of [codec.Message].Group set, and use the other fields for their own purposes. A
-	// Transport must deliver every packet unchanged, including all 64 bits of the group, on the
-	// stream that it was sent on. It must not filter packets by group or kind.
+	// Nodes exchange control messages in addition to Raft's; engine/internal/control lists them.
+	// Most have bit 63 of [codec.Message].Group set, and use the other fields for their own
+	// purposes. A Transport must deliver every packet unchanged, including all 64 bits of the
+	// group, on the stream that it was sent on. It must not filter packets by group or kind.
 	// [codec.AppendMessage] and [codec.ReadMessage] encode and decode all of them.
 	//
 	// A Transport may also have these methods of [netio.TCP]; see "Optional methods" at [Log]. An

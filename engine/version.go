@@ -7,9 +7,10 @@ import (
 
 const modulePath = "github.com/millrace/millrace"
 
-// Version returns the version of the engine in this program, whichever module the program belongs to: a release, such as "v1.2.3", or a
-// pseudo-version with the time and the commit. It is "(devel)" if the Go toolchain recorded neither, because the engine was built from a
-// directory that go.mod names in a replace directive, or with -buildvcs=false.
+// Version returns the version of the engine in this program, whichever module the program belongs
+// to: a release, such as "v1.2.3", or a pseudo-version with the time and the commit. It is
+// "(devel)" if the Go toolchain recorded neither, because the engine was built from a directory
+// that go.mod names in a replace directive, or with -buildvcs=false.
 func Version() string { return version() }
 
 var version = sync.OnceValue(func() string {

@@ -144,7 +144,8 @@ func Any(conditions ...Condition) Condition {
 	}}
 }
 
-// isIncomplete reports whether a condition has no function. Conditions made from it have none, either.
+// isIncomplete reports whether a condition has no function. Conditions made from it have none,
+// either.
 func isIncomplete(c Condition) bool { return c.Holds == nil }
 
 func joined(conditions []Condition, word string) string {

@@ -29,15 +29,16 @@ const (
 	sourceEnd
 )
 
-// addresses is all that is known about where a peer listens, and what the log was told about its connections. It is
-// kept for as long as the peer is known.
+// addresses is all that is known about where a peer listens, and what the log was told about its
+// connections. It is kept for as long as the peer is known.
 //
-// Any address may be the newest: a member moves before its membership changes, and a name leads to its new address only
-// when the caches of DNS have expired. Each attempt to connect therefore tries all, in the order of [stream.each], until
-// the peer proves in its handshake that it is there.
+// Any address may be the newest: a member moves before its membership changes, and a name leads to
+// its new address only when the caches of DNS have expired. Each attempt to connect therefore tries
+// all, in the order of [stream.each], until the peer proves in its handshake that it is there.
 type addresses struct {
 	known [sourceEnd]atomic.Pointer[string]
-	// connected is the address that the peer announced on the current control connection, nil without one.
+	// connected is the address that the peer announced on the current control connection, nil
+	// without one.
 	connected atomic.Pointer[string]
 	outage    outage
 	unnamed   atomic.Bool // SetPeers doesn't name it; see learned.go
@@ -96,8 +97,9 @@ func (w *addresses) reached() string {
 	return ""
 }
 
-// reachable returns the address that a peer announced, or "" if that is invalid. The host is the one that its connection
-// came from if the peer listens on all of its addresses, or on a link-local one: that needs the zone of this node.
+// reachable returns the address that a peer announced, or "" if that is invalid. The host is the
+// one that its connection came from if the peer listens on all of its addresses, or on a link-local
+// one: that needs the zone of this node.
 func reachable(address, remote string) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -115,7 +117,8 @@ func reachable(address, remote string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// hostOf returns the IP address of a connection's end, with its zone if it is a link-local one, or "" if it has none.
+// hostOf returns the IP address of a connection's end, with its zone if it is a link-local one, or
+// "" if it has none.
 func hostOf(end net.Addr) string {
 	if end == nil {
 		return ""
@@ -127,8 +130,8 @@ func hostOf(end net.Addr) string {
 	return at.Addr().Unmap().String()
 }
 
-// socketOf returns the socket of a plain TCP connection, else nil. A wrapper is not looked into: it may hold bytes that it
-// has read ahead, or encrypt.
+// socketOf returns the socket of a plain TCP connection, else nil. A wrapper is not looked into: it
+// may hold bytes that it has read ahead, or encrypt.
 func socketOf(c net.Conn) syscall.RawConn {
 	if tcp, ok := c.(*net.TCPConn); ok {
 		socket, _ := tcp.SyscallConn() // fails only for a nil connection

@@ -8,20 +8,23 @@ import (
 	"time"
 )
 
-// Accepted connections without a completed handshake get one of a few places, each for a short time. The others wait
-// here and not in the system's queue: that is first in, first out, so anyone who fills it would keep members out.
+// Accepted connections without a completed handshake get one of a few places, each for a short
+// time. The others wait here and not in the system's queue: that is first in, first out, so anyone
+// who fills it would keep members out.
 
 const (
-	// handshakeGrace is the time that a handshake always gets; a member needs one round trip. When all places are
-	// taken, a handshake that has lasted longer makes room for the next.
+	// handshakeGrace is the time that a handshake always gets; a member needs one round trip. When
+	// all places are taken, a handshake that has lasted longer makes room for the next.
 	handshakeGrace = 200 * time.Millisecond
-	// waitingFactor is the number of waiting connections per place. Each needs only a file descriptor.
+	// waitingFactor is the number of waiting connections per place. Each needs only a file
+	// descriptor.
 	waitingFactor = 4
 )
 
 // admission holds the accepted connections without a completed handshake.
 //
-// Owner: shared. A lock and not an owner, because connections arrive on the accept goroutine and leave on their own.
+// Owner: shared. A lock and not an owner, because connections arrive on the accept goroutine and
+// leave on their own.
 type admission struct {
 	limit   int
 	mu      sync.Mutex
@@ -39,8 +42,8 @@ type newConn struct {
 	evicted bool // closed to make room; guarded by the lock of admission
 }
 
-// add queues a connection. If the queue is full, it closes and returns the longest waiting connection of the address
-// that has most of them, so that an address harms itself first.
+// add queues a connection. If the queue is full, it closes and returns the longest waiting
+// connection of the address that has most of them, so that an address harms itself first.
 func (d *admission) add(c net.Conn) (evicted *newConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -58,8 +61,8 @@ func (d *admission) add(c net.Conn) (evicted *newConn) {
 	return evicted
 }
 
-// next waits for a free place and returns the next connection for it, with the one that was evicted for it, if any.
-// When ctx ends it closes all waiting connections and returns nil.
+// next waits for a free place and returns the next connection for it, with the one that was evicted
+// for it, if any. When ctx ends it closes all waiting connections and returns nil.
 func (d *admission) next(ctx context.Context) (g, evicted *newConn) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -81,7 +84,8 @@ func (d *admission) next(ctx context.Context) (g, evicted *newConn) {
 	return nil, nil
 }
 
-// tryNext returns the next connection and the evicted one, or how long to wait unless a connection arrives or leaves.
+// tryNext returns the next connection and the evicted one, or how long to wait unless a connection
+// arrives or leaves.
 func (d *admission) tryNext() (g, evicted *newConn, wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -60,7 +60,8 @@ func TestAcceptedConnectionIsNotEvicted(t *testing.T) {
 	}
 }
 
-// TestNothingIsAcceptedAfterClose: connections that are waiting when the transport is closed are closed too.
+// TestNothingIsAcceptedAfterClose: connections that are waiting when the transport is closed are
+// closed too.
 func TestNothingIsAcceptedAfterClose(t *testing.T) {
 	t.Parallel()
 	listener := must[*net.TCPListener](t)(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
@@ -81,8 +82,8 @@ func TestNothingIsAcceptedAfterClose(t *testing.T) {
 	wantEnd(t, come())
 }
 
-// TestAddressesTakeTurns: many connections from one address keep out no member at another one. In order of arrival,
-// it would have to wait for a minute here.
+// TestAddressesTakeTurns: many connections from one address keep out no member at another one. In
+// order of arrival, it would have to wait for a minute here.
 func TestAddressesTakeTurns(t *testing.T) {
 	sampleModes(t)
 	t.Parallel()

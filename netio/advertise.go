@@ -25,8 +25,8 @@ func (namedAddr) Network() string { return "tcp" }
 // String implements [net.Addr].
 func (a namedAddr) String() string { return string(a) }
 
-// Advertise makes the node announce this host and port to peers instead of those of its listener. Port 0 means the
-// listener's port. It must be called before Start.
+// Advertise makes the node announce this host and port to peers instead of those of its listener.
+// Port 0 means the listener's port. It must be called before Start.
 func (t *TCP) Advertise(host, port string) {
 	wrap := t.wrapListener
 	t.wrapListener = func(l net.Listener) net.Listener {

@@ -22,8 +22,8 @@ import (
 //	  request                 ------->
 //	                          <-------     answer, then both disconnect
 //
-// All of it must complete within Config.HandshakeTimeout, under the limits for connections without a completed handshake.
-// Link.Answer defines the meaning of the bytes.
+// All of it must complete within Config.HandshakeTimeout, under the limits for connections without
+// a completed handshake. Link.Answer defines the meaning of the bytes.
 
 // QuestionBytesMax limits a request of [TCP.Ask], and its answer.
 const QuestionBytesMax = 64 << 10
@@ -31,8 +31,9 @@ const QuestionBytesMax = 64 << 10
 // Ask sends a request to whichever node listens at an address. It returns that node's handshake,
 // with an address at which it can be reached, and its answer.
 //
-// Errors: the context's, those of the connection, and one that wraps [ErrRefused] or [ErrUntrusted] if one of the two
-// nodes refuses the other. It logs nothing. The transport must have been started, and not be closed during the call.
+// Errors: the context's, those of the connection, and one that wraps [ErrRefused] or [ErrUntrusted]
+// if one of the two nodes refuses the other. It logs nothing. The transport must have been started,
+// and not be closed during the call.
 func (t *TCP) Ask(ctx context.Context, address string, request []byte) (codec.Handshake, []byte, error) {
 	if len(request) > QuestionBytesMax {
 		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w",

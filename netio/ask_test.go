@@ -38,8 +38,8 @@ func answering(t *testing.T, cfg Config, answer func(context.Context, codec.Hand
 	return start(t, cfg, s)
 }
 
-// TestAsk: the answer comes with the handshake of the node that gives it. Neither becomes a peer of the other, and a node may ask
-// itself.
+// TestAsk: the answer comes with the handshake of the node that gives it. Neither becomes a peer of
+// the other, and a node may ask itself.
 func TestAsk(t *testing.T) {
 	t.Parallel()
 	a, b := answering(t, testConfig(1), echo), answering(t, testConfig(2), echo)
@@ -129,7 +129,8 @@ func anyNode(t *testing.T) *trust.Issued {
 	return issue(t, nil, 1, func(c *x509.Certificate) { c.URIs = []*url.URL{trust.AnyName("x", testCluster)} })
 }
 
-// TestAskWithCertificates: a certificate without an ID serves any node, one with an ID only that node.
+// TestAskWithCertificates: a certificate without an ID serves any node, one with an ID only that
+// node.
 func TestAskWithCertificates(t *testing.T) {
 	t.Parallel()
 	config := func(id codec.NodeID, i *trust.Issued) Config {

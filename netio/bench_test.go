@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// BenchmarkOneWay sends packets over loopback TCP in batches, as the engine's loop does, with at most window bytes
-// and 2048 packets in flight. Each run checks that every packet arrived.
+// BenchmarkOneWay sends packets over loopback TCP in batches, as the engine's loop does, with at
+// most window bytes and 2048 packets in flight. Each run checks that every packet arrived.
 func BenchmarkOneWay(b *testing.B) {
 	for _, c := range []struct {
 		name        string

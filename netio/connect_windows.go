@@ -12,7 +12,8 @@ const (
 	sioInitialRTO        = windows.IOC_IN | windows.IOC_VENDOR | 17
 	unspecifiedRTT       = 0xffff
 	noSYNRetransmissions = 0xfe
-	// noSYNRetransmissionsSince is the first build that knows that value. Older ones take it for a count.
+	// noSYNRetransmissionsSince is the first build that knows that value. Older ones take it for a
+	// count.
 	noSYNRetransmissionsSince = 16299
 )
 

@@ -2,7 +2,8 @@ package netio
 
 import "github.com/millrace/millrace/codec"
 
-// Connected reports whether packets for a node can be sent now. Without a connection they are lost at once.
+// Connected reports whether packets for a node can be sent now. Without a connection they are lost
+// at once.
 func (t *TCP) Connected(node codec.NodeID, id codec.Lane) bool {
 	p := t.peer(node)
 	if p == nil {

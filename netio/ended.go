@@ -54,9 +54,9 @@ func (t *TCP) noteSilence(peer codec.NodeID, now time.Time) (gone bool) {
 	return gone
 }
 
-// endSilence notes that bytes have arrived since a refusal. If they come too late to be the last ones
-// of an ended process, the peer runs behind a firewall and sends rarely. Without that note, each gap
-// between its heartbeats would start an election.
+// endSilence notes that bytes have arrived since a refusal. If they come too late to be the last
+// ones of an ended process, the peer runs behind a firewall and sends rarely. Without that note,
+// each gap between its heartbeats would start an election.
 func (in *inConn) endSilence(since time.Time) {
 	if time.Since(since) >= leftoverSilence {
 		in.outlived.Store(true)

@@ -30,7 +30,8 @@ func TestEndedDespiteLeftoverConnection(t *testing.T) {
 	link.wait(t, "the end of its process", func() bool { return slices.Contains(link.ended, 1) })
 }
 
-// TestEndedDespiteOwnLeftoverConnection: the connection that stays open is this node's control stream.
+// TestEndedDespiteOwnLeftoverConnection: the connection that stays open is this node's control
+// stream.
 func TestEndedDespiteOwnLeftoverConnection(t *testing.T) {
 	t.Parallel()
 	link, cfg := newSink(), testConfig(1)
@@ -55,7 +56,8 @@ func TestEndedDespiteOwnLeftoverConnection(t *testing.T) {
 	link.wait(t, "the end of its process", func() bool { return slices.Contains(link.ended, 2) })
 }
 
-// TestRunningPeerIsNotGone: a peer that refuses connections runs while it sends, or keeps all its streams.
+// TestRunningPeerIsNotGone: a peer that refuses connections runs while it sends, or keeps all its
+// streams.
 func TestRunningPeerIsNotGone(t *testing.T) {
 	t.Parallel()
 	link := newSink()
@@ -70,7 +72,8 @@ func TestRunningPeerIsNotGone(t *testing.T) {
 	}
 	wantGone("without connections", 0, true)
 
-	// The peer announces no address, so that no stream dials it and only this test times the silence.
+	// The peer announces no address, so that no stream dials it and only this test times the
+	// silence.
 	control := connectAs(t, b, codec.LaneControl, "")
 	connectAs(t, b, codec.LaneAppend, "")
 	wantGone("at the first refusal", 0, false)
@@ -87,7 +90,8 @@ func TestRunningPeerIsNotGone(t *testing.T) {
 	wantGone("with all streams, idle", time.Hour, false)
 }
 
-// TestRareHeartbeatsAreMistakenOnlyOnce: a peer refuses connections, lacks a stream, and has a long heartbeat interval.
+// TestRareHeartbeatsAreMistakenOnlyOnce: a peer refuses connections, lacks a stream, and has a long
+// heartbeat interval.
 func TestRareHeartbeatsAreMistakenOnlyOnce(t *testing.T) {
 	t.Parallel()
 	link := newSink()

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// FuzzParser: wherever a stream is split, it yields the same messages, and fails at the same place or not at all.
+// FuzzParser: wherever a stream is split, it yields the same messages, and fails at the same place
+// or not at all.
 func FuzzParser(f *testing.F) {
 	f.Add(wire(mixed(f, 4)...), []byte{1, 200, 3}, byte(codec.LaneAppend))
 	f.Add(wire(heartbeat(0, 1), heartbeat(0, 2)), []byte{88}, byte(codec.LaneControl))
@@ -35,8 +36,8 @@ func FuzzParser(f *testing.F) {
 	})
 }
 
-// FuzzHello: no first bytes make the handshake's reader panic or read beyond its limit. FuzzHandshake of codec covers
-// the rest.
+// FuzzHello: no first bytes make the handshake's reader panic or read beyond its limit.
+// FuzzHandshake of codec covers the rest.
 func FuzzHello(f *testing.F) {
 	h := helloFrom(1, 2, codec.LaneControl)
 	f.Add(codec.AppendHandshake(nil, &h))

@@ -6,13 +6,14 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// groupQueues divides a stream's queue among the Raft groups that send on it, if [codec.Link].GroupDown is set. A group may have
-// as much in the queue as is still free, so there is room for others beside a busy one. Beyond that, only the group's own packets
-// are refused.
+// groupQueues divides a stream's queue among the Raft groups that send on it, if
+// [codec.Link].GroupDown is set. A group may have as much in the queue as is still free, so there
+// is room for others beside a busy one. Beyond that, only the group's own packets are refused.
 //
 // Owner: the stream, whose lock guards the fields.
 type groupQueues struct {
-	// queued has the bytes of each group in the queue. It is nil as long as they fit, whichever group they belong to.
+	// queued has the bytes of each group in the queue. It is nil as long as they fit, whichever
+	// group they belong to.
 	queued  map[codec.GroupID]int
 	takes   uint64 // how often the queue was emptied
 	refused map[codec.GroupID]refusal
@@ -76,8 +77,9 @@ func (s *stream) noteTaken() {
 	}
 }
 
-// tellGroups calls GroupDown for the groups that were refused packets and have none left in the stream. It returns when to look
-// again, 0 if the next signal is enough. Calls are at least BackoffMin apart; *told is the time of the last ones.
+// tellGroups calls GroupDown for the groups that were refused packets and have none left in the
+// stream. It returns when to look again, 0 if the next signal is enough. Calls are at least
+// BackoffMin apart; *told is the time of the last ones.
 func (s *stream) tellGroups(told *time.Time) (again time.Duration) {
 	groups, again := s.beginTelling(*told)
 	if len(groups) == 0 {

@@ -88,7 +88,8 @@ func (s *sink) link() codec.Link {
 	}
 }
 
-// wait returns once ok, called under the sink's lock, returns true. Each event extends the timeout, up to a limit.
+// wait returns once ok, called under the sink's lock, returns true. Each event extends the timeout,
+// up to a limit.
 func (s *sink) wait(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	began := time.Now()
@@ -210,8 +211,8 @@ func waitAllUp(t testing.TB, a *TCP, b codec.NodeID) {
 	}
 }
 
-// waitUp waits until a stream accepts packets: it is connected and refuses nothing. There is no event for that, so
-// this polls.
+// waitUp waits until a stream accepts packets: it is connected and refuses nothing. There is no
+// event for that, so this polls.
 func waitUp(t testing.TB, a *TCP, b codec.NodeID, id codec.Lane) {
 	t.Helper()
 	l := a.peer(b).streams[id]
@@ -240,7 +241,8 @@ func heartbeat(to codec.NodeID, n int) codec.Packet {
 	return codec.Packet{Node: to, Message: codec.Message{Kind: codec.MessageHeartbeat, Stamp: int64(n)}}
 }
 
-// appendOf returns an append with a frame that has one entry of size bytes. Message and frame contain n.
+// appendOf returns an append with a frame that has one entry of size bytes. Message and frame
+// contain n.
 func appendOf(t testing.TB, to codec.NodeID, n, size int) codec.Packet {
 	t.Helper()
 	data := bytes.Repeat([]byte{byte(n)}, size)
@@ -333,7 +335,8 @@ func rawDialAs(t testing.TB, address string, id codec.NodeID) net.Conn {
 	return c
 }
 
-// rawPeer opens such a connection and does the handshake. It returns the connection and the answer's status.
+// rawPeer opens such a connection and does the handshake. It returns the connection and the
+// answer's status.
 func rawPeer(t testing.TB, address string, h codec.Handshake) (net.Conn, codec.HandshakeStatus) {
 	t.Helper()
 	return rawPeerOn(t, rawDialAs(t, address, h.From), h)
@@ -349,7 +352,8 @@ func rawPeerOn(t testing.TB, c net.Conn, h codec.Handshake) (net.Conn, codec.Han
 	return c, answer.Status
 }
 
-// write also gives the connection a new deadline: a test with many of them may take long on a slow machine.
+// write also gives the connection a new deadline: a test with many of them may take long on a slow
+// machine.
 func write(t testing.TB, c net.Conn, b []byte) {
 	t.Helper()
 	_ = c.SetDeadline(time.Now().Add(waitTimeout)) // Write returns the error of a closed connection
@@ -374,7 +378,8 @@ func asTimeout(err error, target *net.Error) bool {
 	return ok
 }
 
-// fakePeer listens like a peer with the given id and passes each connection to serve after the handshake.
+// fakePeer listens like a peer with the given id and passes each connection to serve after the
+// handshake.
 func fakePeer(t testing.TB, answer func(codec.Handshake) *codec.Handshake, serve func(net.Conn)) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,10 +6,11 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A node without a membership must be able to answer a candidate, and one that lags behind a change the new leader.
-// So a node also dials peers that SetPeers didn't name, at the address from their handshake, while they stay
-// connected. If SetPeers drops a peer that it had named, that ends at once, or two removed nodes would stay connected
-// for ever. unknown.go limits the number of such peers.
+// A node without a membership must be able to answer a candidate, and one that lags behind a change
+// the new leader. So a node also dials peers that SetPeers didn't name, at the address from their
+// handshake, while they stay connected. If SetPeers drops a peer that it had named, that ends at
+// once, or two removed nodes would stay connected for ever. unknown.go limits the number of such
+// peers.
 
 // learn notes where a peer is after its handshake, and adds one that SetPeers didn't name.
 func (t *TCP) learn(in *inConn) {
@@ -40,8 +41,8 @@ func (t *TCP) learn(in *inConn) {
 	t.startStreams(p)
 }
 
-// learnAgain adds a connected node for which there are packets. SetPeers drops a removed member, but after being
-// added again, it may lead before this node knows that, and need an answer.
+// learnAgain adds a connected node for which there are packets. SetPeers drops a removed member,
+// but after being added again, it may lead before this node knows that, and need an answer.
 func (t *TCP) learnAgain(id codec.NodeID) {
 	t.mu.Lock()
 	in := t.connectionOf(id)
@@ -75,7 +76,8 @@ func (t *TCP) unlearn(id codec.NodeID) {
 	p.stop()
 }
 
-// connectionOf returns a connection of a node that is connected to this one and announced an address, or nil. t.mu is held.
+// connectionOf returns a connection of a node that is connected to this one and announced an
+// address, or nil. t.mu is held.
 func (t *TCP) connectionOf(id codec.NodeID) *inConn {
 	for stream := codec.LaneControl; stream < codec.LaneEnd; stream++ {
 		if s := t.slots[slotKey{id, stream}]; s != nil {

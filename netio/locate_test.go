@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestLocateIsAskedFirst: a peer is dialed at the address from Link.Locate, and if it doesn't answer there, at that
-// from SetPeers. Each new attempt tries both.
+// TestLocateIsAskedFirst: a peer is dialed at the address from Link.Locate, and if it doesn't
+// answer there, at that from SetPeers. Each new attempt tries both.
 func TestLocateIsAskedFirst(t *testing.T) {
 	t.Parallel()
 	other := start(t, testConfig(3), newSink())
@@ -87,8 +87,8 @@ func TestLocateThatPanicsOrWaits(t *testing.T) {
 	}
 }
 
-// TestPeerThatWasFoundKeepsItsConnections: SetPeers with the address at which Link.Locate found the peer changes
-// nothing.
+// TestPeerThatWasFoundKeepsItsConnections: SetPeers with the address at which Link.Locate found the
+// peer changes nothing.
 func TestPeerThatWasFoundKeepsItsConnections(t *testing.T) {
 	t.Parallel()
 	b := start(t, testConfig(2), newSink())

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// reporter logs at most one line per key and interval, so that a peer that fails ten times a second doesn't flood the
-// log. For an ongoing condition the interval grows up to a day.
+// reporter logs at most one line per key and interval, so that a peer that fails ten times a second
+// doesn't flood the log. For an ongoing condition the interval grows up to a day.
 //
 // Owner: shared. A lock and not an owner, because every goroutine of the transport reports, rarely.
 type reporter struct {
@@ -39,11 +39,11 @@ type reported struct {
 const (
 	reportInterval    = time.Minute
 	reportIntervalMax = 24 * time.Hour
-	// reportKeysMax allows two causes for each stream of each member: all but one node of the largest cluster may be
-	// lost.
+	// reportKeysMax allows two causes for each stream of each member: all but one node of the
+	// largest cluster may be lost.
 	reportKeysMax = 2 * int(codec.LaneEnd-1) * codec.MembershipNodesMax
-	// newcomersMax limits the new addresses with a line of their own per interval. An attacker with a whole network
-	// of addresses could otherwise fill the log.
+	// newcomersMax limits the new addresses with a line of their own per interval. An attacker with
+	// a whole network of addresses could otherwise fill the log.
 	newcomersMax = 64
 )
 
@@ -51,13 +51,14 @@ func newReporter(log *slog.Logger) *reporter {
 	return &reporter{log: log, seen: make(map[string]*reported)}
 }
 
-// report logs the line unless one with the same key was logged within the interval. The next line says how many were
-// skipped.
+// report logs the line unless one with the same key was logged within the interval. The next line
+// says how many were skipped.
 func (r *reporter) report(level slog.Level, key, message string, args ...any) {
 	r.reportNews(level, key, "", message, args)
 }
 
-// reportNews is report with a reason: after a change of it, the line waits for at most [reportInterval].
+// reportNews is report with a reason: after a change of it, the line waits for at most
+// [reportInterval].
 func (r *reporter) reportNews(level slog.Level, key, reason, message string, args []any) {
 	if !r.log.Enabled(context.Background(), level) {
 		return // an invisible line must not suppress a visible one
@@ -92,8 +93,8 @@ func (r *reporter) reportNews(level slog.Level, key, reason, message string, arg
 	r.log.Log(context.Background(), level, message, args...)
 }
 
-// reportRemote is report for events caused by a remote address; err may be nil. After [newcomersMax] new addresses in
-// an interval, further ones share one line per cause.
+// reportRemote is report for events caused by a remote address; err may be nil. After
+// [newcomersMax] new addresses in an interval, further ones share one line per cause.
 func (r *reporter) reportRemote(level slog.Level, cause Cause, remote string, err error, message string, args ...any) {
 	reason := ""
 	if err != nil {
@@ -133,8 +134,8 @@ func (r *reporter) makeRoom(now time.Time) {
 	}
 }
 
-// reportShortage logs a shortage as defined by [isShortage], with one key for all failures, and reports whether err
-// is one.
+// reportShortage logs a shortage as defined by [isShortage], with one key for all failures, and
+// reports whether err is one.
 func (t *TCP) reportShortage(err error) bool {
 	if !isShortage(err) {
 		return false
@@ -144,8 +145,8 @@ func (t *TCP) reportShortage(err error) bool {
 	return true
 }
 
-// gnetLogger writes gnet's own lines to the transport's logger, mostly at debug level. Even gnet's errors are only
-// warnings, because this package reports their consequences itself.
+// gnetLogger writes gnet's own lines to the transport's logger, mostly at debug level. Even gnet's
+// errors are only warnings, because this package reports their consequences itself.
 type gnetLogger struct{ log *slog.Logger }
 
 func (g gnetLogger) Debugf(format string, args ...any) { g.write(slog.LevelDebug, format, args) }

@@ -54,7 +54,8 @@ func TestReportsAreNotRepeated(t *testing.T) {
 	})
 }
 
-// TestOneWithManyAddressesDoesNotFillTheLog: addresses that were seen before keep lines of their own.
+// TestOneWithManyAddressesDoesNotFillTheLog: addresses that were seen before keep lines of their
+// own.
 func TestOneWithManyAddressesDoesNotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newLogSink()
@@ -76,8 +77,8 @@ func TestOneWithManyAddressesDoesNotFillTheLog(t *testing.T) {
 	})
 }
 
-// TestNewReasonIsTold: a new reason of a known address is logged within a minute, even if port checks from there come
-// between, which most handlers don't log.
+// TestNewReasonIsTold: a new reason of a known address is logged within a minute, even if port
+// checks from there come between, which most handlers don't log.
 func TestNewReasonIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newLogSink()
@@ -120,8 +121,8 @@ func TestCausesHaveNames(t *testing.T) {
 	}
 }
 
-// TestPeerWithAnotherDisk: two nodes refuse each other again and again because of an incarnation. Each logs that
-// once, with advice.
+// TestPeerWithAnotherDisk: two nodes refuse each other again and again because of an incarnation.
+// Each logs that once, with advice.
 func TestPeerWithAnotherDisk(t *testing.T) {
 	logs := [2]*logSink{newLogSink(), newLogSink()}
 	up := newSink()

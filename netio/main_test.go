@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// gnet imports a package with a pool of goroutines that is never used here. Two of its goroutines start at import.
+// gnet imports a package with a pool of goroutines that is never used here. Two of its goroutines
+// start at import.
 func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(inAllModes{m},
 		goleak.IgnoreTopFunction("github.com/panjf2000/ants/v2.(*poolCommon).purgeStaleWorkers"),
@@ -23,8 +24,8 @@ var (
 	secured    bool
 )
 
-// repeatsItself reports whether a test that takes all its transports from tlsConfig has already run. Such a test
-// ignores secured, so an expensive one returns early.
+// repeatsItself reports whether a test that takes all its transports from tlsConfig has already
+// run. Such a test ignores secured, so an expensive one returns early.
 func repeatsItself() bool { return secured && !testenv.Long() }
 
 // sampleModes is for expensive tests of rules that all modes share. The default form runs them

@@ -92,7 +92,8 @@ func TestCheckAddress(t *testing.T) {
 	}
 }
 
-// TestReachable: if a peer listens on all of its addresses, its host is the one that its connection came from.
+// TestReachable: if a peer listens on all of its addresses, its host is the one that its connection
+// came from.
 func TestReachable(t *testing.T) {
 	t.Parallel()
 	for told, want := range map[string]string{
@@ -139,7 +140,8 @@ func TestPanicInVerifyIsContained(t *testing.T) {
 	}
 }
 
-// TestInprocDialingSideRefuses: the dialing side's refusal counts, even if the other side would accept.
+// TestInprocDialingSideRefuses: the dialing side's refusal counts, even if the other side would
+// accept.
 func TestInprocDialingSideRefuses(t *testing.T) {
 	t.Parallel()
 	n := NewNetwork()

@@ -10,18 +10,21 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Network connects transports inside one process. The sender's goroutine calls the receiver's Link.Deliver directly.
-// Frames and data are shared, not copied or encoded. Tests and demonstrations can cut links, one direction at a time.
+// Network connects transports inside one process. The sender's goroutine calls the receiver's
+// Link.Deliver directly. Frames and data are shared, not copied or encoded. Tests and
+// demonstrations can cut links, one direction at a time.
 //
-// Owner: shared. A lock and not an owner, because each sender's goroutine reads the routes, and a network has no
-// goroutine.
+// Owner: shared. A lock and not an owner, because each sender's goroutine reads the routes, and a
+// network has no goroutine.
 type Network struct {
 	mu    sync.RWMutex
 	nodes map[codec.NodeID]*Inproc // started
 	cut   map[route]bool
-	// lost holds the streams whose last packets were refused; true if more were refused after Down had been called.
+	// lost holds the streams whose last packets were refused; true if more were refused after Down
+	// had been called.
 	lost map[routeStream]bool
-	// known holds the pairs of started nodes that accepted each other, the smaller id first, with their incarnations.
+	// known holds the pairs of started nodes that accepted each other, the smaller id first, with
+	// their incarnations.
 	known map[route]identities
 }
 
@@ -51,8 +54,8 @@ func NewNetwork() *Network {
 	}
 }
 
-// Transport returns a new transport for a node. It is part of the network from Start to Close. A restarted node needs
-// a new one; both sides then verify each other again.
+// Transport returns a new transport for a node. It is part of the network from Start to Close. A
+// restarted node needs a new one; both sides then verify each other again.
 func (n *Network) Transport(node codec.NodeID, clusterID string, incarnation codec.Incarnation) *Inproc {
 	if node == 0 {
 		panic("BUG: node id 0")
@@ -60,7 +63,8 @@ func (n *Network) Transport(node codec.NodeID, clusterID string, incarnation cod
 	return &Inproc{network: n, node: node, clusterID: clusterID, incarnation: incarnation}
 }
 
-// Cut drops all packets from one node to another, beginning with the next Send. The other direction is unaffected.
+// Cut drops all packets from one node to another, beginning with the next Send. The other direction
+// is unaffected.
 func (n *Network) Cut(from, to codec.NodeID) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -78,8 +82,8 @@ func (n *Network) Partition(one, other []codec.NodeID) {
 	}
 }
 
-// Heal restores one link. If packets were lost on it, Heal calls the sender's Link.Down, so that the sender tries
-// again.
+// Heal restores one link. If packets were lost on it, Heal calls the sender's Link.Down, so that
+// the sender tries again.
 func (n *Network) Heal(from, to codec.NodeID) {
 	n.mu.Lock()
 	delete(n.cut, route{from, to})
@@ -123,9 +127,9 @@ func (n *Network) retell(which func(route) bool) {
 	}
 }
 
-// leave removes a node with its connections and returns the nodes that it was connected to. After a restart it must
-// verify everybody again, as over TCP, because a crash may have erased the peers it had stored. Packets that others
-// lost are still reported.
+// leave removes a node with its connections and returns the nodes that it was connected to. After a
+// restart it must verify everybody again, as over TCP, because a crash may have erased the peers it
+// had stored. Packets that others lost are still reported.
 func (n *Network) leave(p *Inproc) (met []*Inproc) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -141,8 +145,9 @@ func (n *Network) leave(p *Inproc) (met []*Inproc) {
 	return met
 }
 
-// find returns the receiver of a stream, or nil if the link is down; whether both sides have verified each other;
-// whether the stream's last packets were lost; and whether more were lost after Down was called for that.
+// find returns the receiver of a stream, or nil if the link is down; whether both sides have
+// verified each other; whether the stream's last packets were lost; and whether more were lost
+// after Down was called for that.
 func (n *Network) find(from *Inproc, l routeStream) (to *Inproc, known, lost, more bool) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -174,9 +179,10 @@ func (n *Network) settle(l routeStream) {
 
 // Inproc is one node's transport in a [Network].
 //
-// Owner: shared. gate is held for reading during each call of Link, including calls by other nodes' senders, and for
-// writing by Start and Close, so that nothing is called after Close. An owner couldn't wait for calls on other
-// goroutines. Senders only try to lock it, so that two nodes that close while they send to each other don't deadlock.
+// Owner: shared. gate is held for reading during each call of Link, including calls by other nodes'
+// senders, and for writing by Start and Close, so that nothing is called after Close. An owner
+// couldn't wait for calls on other goroutines. Senders only try to lock it, so that two nodes that
+// close while they send to each other don't deadlock.
 type Inproc struct {
 	network     *Network
 	node        codec.NodeID
@@ -193,8 +199,9 @@ type Inproc struct {
 	peers atomic.Pointer[map[codec.NodeID]bool] // replaced by SetPeers, never modified
 }
 
-// Start connects the node to the network. Errors: [ErrClosed], [ErrStarted], [ErrConfig] if the link has another
-// incarnation, and one that names the node if its id is already in use in this network.
+// Start connects the node to the network. Errors: [ErrClosed], [ErrStarted], [ErrConfig] if the
+// link has another incarnation, and one that names the node if its id is already in use in this
+// network.
 func (p *Inproc) Start(link codec.Link) error {
 	if link.Verify == nil || link.Deliver == nil || link.Down == nil {
 		panic("BUG: a link needs Verify, Deliver and Down")
@@ -228,9 +235,9 @@ func (p *Inproc) join(link codec.Link) error {
 	return nil
 }
 
-// SetPeers sets the nodes that packets may go to, in addition to those that sent packets to this node. As over TCP,
-// handshakes take place at once and not with the first packet, which the receiver could drop because it doesn't know
-// this node yet. Addresses are ignored.
+// SetPeers sets the nodes that packets may go to, in addition to those that sent packets to this
+// node. As over TCP, handshakes take place at once and not with the first packet, which the
+// receiver could drop because it doesn't know this node yet. Addresses are ignored.
 func (p *Inproc) SetPeers(nodes []codec.Node) {
 	peers := make(map[codec.NodeID]bool, len(nodes))
 	for _, n := range nodes {
@@ -269,9 +276,9 @@ func (p *Inproc) isPeer(id codec.NodeID) bool {
 	return peers != nil && (*peers)[id]
 }
 
-// Send delivers packets on the caller's goroutine. Packets are lost if the link is cut, or the receiver isn't
-// started, isn't a peer, or refuses this node. Send then calls Link.Down once before it returns. If more packets are
-// lost, Down is called once more when the link works again.
+// Send delivers packets on the caller's goroutine. Packets are lost if the link is cut, or the
+// receiver isn't started, isn't a peer, or refuses this node. Send then calls Link.Down once before
+// it returns. If more packets are lost, Down is called once more when the link works again.
 func (p *Inproc) Send(stream codec.Lane, packets []codec.Packet) {
 	if stream == 0 || stream >= codec.LaneEnd {
 		panic(fmt.Sprintf("BUG: send on %v", stream))
@@ -357,8 +364,8 @@ func (p *Inproc) hand(to *Inproc, known bool, packets []codec.Packet) bool {
 	return true
 }
 
-// meet does the handshake: both nodes must belong to the same cluster and accept each other's incarnation. Both gates
-// are held for reading.
+// meet does the handshake: both nodes must belong to the same cluster and accept each other's
+// incarnation. Both gates are held for reading.
 func (p *Inproc) meet(to *Inproc) bool {
 	if p.clusterID != to.clusterID {
 		to.counters.count(RefusedWrongCluster, 1)
@@ -405,8 +412,8 @@ func (p *Inproc) Addr() string { return fmt.Sprint("inproc:", p.node) }
 // Stats returns the counters. Bytes are those that the packets would have on the wire.
 func (p *Inproc) Stats() Stats { return p.counters.snapshot() }
 
-// Close removes the node from the network and returns when no function of its Link is running. It must not be called
-// from such a function. The node's peers get Link.Down, as over TCP.
+// Close removes the node from the network and returns when no function of its Link is running. It
+// must not be called from such a function. The node's peers get Link.Down, as over TCP.
 func (p *Inproc) Close() error {
 	for _, peer := range p.end() {
 		if peer.gate.TryRLock() {

@@ -94,8 +94,9 @@ func TestInprocPeersMeetBeforeTheFirstPacket(t *testing.T) {
 	}
 }
 
-// TestInprocPeersMeetAfterARestart: a restarted node verifies its peers again, whichever side sends first, because a
-// crash may have erased what it knew. Losses from before the restart aren't reported to it.
+// TestInprocPeersMeetAfterARestart: a restarted node verifies its peers again, whichever side sends
+// first, because a crash may have erased what it knew. Losses from before the restart aren't
+// reported to it.
 func TestInprocPeersMeetAfterARestart(t *testing.T) {
 	t.Parallel()
 	for _, first := range []codec.NodeID{1, 2} {
@@ -185,8 +186,8 @@ func TestInprocLanesAreLostOneByOne(t *testing.T) {
 	same(t, got.received(), []codec.Packet{pieceOf(0, 3, 10)}, 1)
 }
 
-// TestInprocTellsOfEveryGap: packets lost after Down are reported before any later packet is delivered, even if the
-// stream works again without a Heal.
+// TestInprocTellsOfEveryGap: packets lost after Down are reported before any later packet is
+// delivered, even if the stream works again without a Heal.
 func TestInprocTellsOfEveryGap(t *testing.T) {
 	t.Parallel()
 	n := NewNetwork()
@@ -272,8 +273,8 @@ func TestInprocRefusals(t *testing.T) {
 	}
 }
 
-// TestInprocCloseWhileBusy: nodes that close while they send to each other don't deadlock, and call nothing
-// afterwards.
+// TestInprocCloseWhileBusy: nodes that close while they send to each other don't deadlock, and call
+// nothing afterwards.
 func TestInprocCloseWhileBusy(t *testing.T) {
 	t.Parallel()
 	for range 50 {
@@ -337,8 +338,8 @@ func TestInprocAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestInprocCloseIsHeard: the peers that a node was connected to get Down when it closes, without sending anything.
-// Other nodes don't.
+// TestInprocCloseIsHeard: the peers that a node was connected to get Down when it closes, without
+// sending anything. Other nodes don't.
 func TestInprocCloseIsHeard(t *testing.T) {
 	t.Parallel()
 	n := NewNetwork()

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// inverted is a wrapper that changes every byte, as one that encrypts does. It has all methods of the socket.
+// inverted is a wrapper that changes every byte, as one that encrypts does. It has all methods of
+// the socket.
 type inverted struct{ *net.TCPConn }
 
 func invert(b []byte) []byte {

@@ -14,8 +14,8 @@ func newParser(stream codec.Lane) *parser {
 	return &parser{from: 3, stream: stream, limit: messageBytesLimit}
 }
 
-// feedAll feeds the bytes in pieces and returns the delivered packets. It overwrites each piece after its call, as
-// the next read does with the event loop's buffer.
+// feedAll feeds the bytes in pieces and returns the delivered packets. It overwrites each piece
+// after its call, as the next read does with the event loop's buffer.
 func feedAll(p *parser, raw []byte, cut func(left int) int) ([]codec.Packet, error) {
 	var got []codec.Packet
 	for len(raw) > 0 {
@@ -66,7 +66,8 @@ func pieces(n int) []codec.Packet {
 	return packets
 }
 
-// TestMessagesSurviveEverySplit splits at every byte, feeds single bytes, and feeds everything at once.
+// TestMessagesSurviveEverySplit splits at every byte, feeds single bytes, and feeds everything at
+// once.
 func TestMessagesSurviveEverySplit(t *testing.T) {
 	t.Parallel()
 	for stream, many := range map[codec.Lane][]codec.Packet{codec.LaneAppend: mixed(t, 100), codec.LaneSnapshot: pieces(100)} {
@@ -118,7 +119,8 @@ func TestLargeMessageIsAssembledFromPieces(t *testing.T) {
 	}
 }
 
-// TestHugeLengthAllocatesNothing: memory is allocated for at most twice the bytes received, not for a mere length.
+// TestHugeLengthAllocatesNothing: memory is allocated for at most twice the bytes received, not for
+// a mere length.
 func TestHugeLengthAllocatesNothing(t *testing.T) {
 	m := codec.Message{Kind: codec.MessageAppend, Group: 1}
 	header := codec.AppendMessage(nil, &m, codec.FrameHeaderSize+codec.FrameBodyMax)
@@ -203,7 +205,8 @@ func TestBadStreamsAreRefused(t *testing.T) {
 	}
 }
 
-// TestDamagedSizeIsNoticedWithTheHeader: a wrong but plausible size must not swallow the messages after it.
+// TestDamagedSizeIsNoticedWithTheHeader: a wrong but plausible size must not swallow the messages
+// after it.
 func TestDamagedSizeIsNoticedWithTheHeader(t *testing.T) {
 	t.Parallel()
 	raw := wire(appendOf(t, 1, 1, 100), appendOf(t, 1, 2, 100))

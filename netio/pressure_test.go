@@ -13,8 +13,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestPeerThatStopsReading: a peer that stops reading one stream uses at most the stream's limit. Its other streams
-// work. When it reads again, no packet is missing before the point at which packets were refused.
+// TestPeerThatStopsReading: a peer that stops reading one stream uses at most the stream's limit.
+// Its other streams work. When it reads again, no packet is missing before the point at which
+// packets were refused.
 func TestPeerThatStopsReading(t *testing.T) {
 	t.Parallel()
 	for stream, packet := range map[codec.Lane]func(n, size int) codec.Packet{
@@ -102,7 +103,8 @@ func onLane(t testing.TB, stream codec.Lane, n int) codec.Packet {
 	return heartbeat(2, n)
 }
 
-// serveLane reads a connection like a peer, except for the slow stream, which it reads only once goOn is closed.
+// serveLane reads a connection like a peer, except for the slow stream, which it reads only once
+// goOn is closed.
 func serveLane(c net.Conn, s *sink, slow codec.Lane, goOn chan struct{}) {
 	var first [codec.MessageHeaderSize]byte
 	if _, err := io.ReadFull(c, first[:]); err != nil {
@@ -122,9 +124,9 @@ func serveLane(c net.Conn, s *sink, slow codec.Lane, goOn chan struct{}) {
 	}
 }
 
-// TestSnapshotsGiveWay: a snapshot delays neither heartbeats nor appends. While tens of megabytes are queued on the
-// snapshot stream, at least half of the other packets arrive before more of it than one loop can be handling. The
-// other half may be delayed by the scheduler.
+// TestSnapshotsGiveWay: a snapshot delays neither heartbeats nor appends. While tens of megabytes
+// are queued on the snapshot stream, at least half of the other packets arrive before more of it
+// than one loop can be handling. The other half may be delayed by the scheduler.
 func TestSnapshotsGiveWay(t *testing.T) {
 	sampleModes(t)
 	t.Parallel()
@@ -201,7 +203,8 @@ func TestFullLaneWhoseConnectionEnds(t *testing.T) {
 	}
 }
 
-// TestMessageAboveTheLimit: a message above the limit is refused and logged, and the stream works on.
+// TestMessageAboveTheLimit: a message above the limit is refused and logged, and the stream works
+// on.
 func TestMessageAboveTheLimit(t *testing.T) {
 	t.Parallel()
 	log, up, got := newLogSink(), newSink(), newSink()
@@ -220,8 +223,8 @@ func TestMessageAboveTheLimit(t *testing.T) {
 	}
 }
 
-// TestNoSliceIsKept: every buffer is overwritten after its callback or write, and yet all frames and data arrive
-// unaltered. The receiver is slow at first, so that writes have to wait.
+// TestNoSliceIsKept: every buffer is overwritten after its callback or write, and yet all frames
+// and data arrive unaltered. The receiver is slow at first, so that writes have to wait.
 func TestNoSliceIsKept(t *testing.T) {
 	t.Parallel()
 	poison := func(tr *TCP) { tr.afterTraffic, tr.afterWrite = scribble, scribble }
@@ -277,8 +280,9 @@ func TestPiecesThroughTheEventLoop(t *testing.T) {
 	same(t, got.received(), append(few, many...), 1)
 }
 
-// TestRoomWhileTheRestIsWritten: a stream that refused a packet has room again as soon as half of its queue is free,
-// even while the rest is being written. Down doesn't wait for a peer that reads nothing.
+// TestRoomWhileTheRestIsWritten: a stream that refused a packet has room again as soon as half of
+// its queue is free, even while the rest is being written. Down doesn't wait for a peer that reads
+// nothing.
 func TestRoomWhileTheRestIsWritten(t *testing.T) {
 	t.Parallel()
 	wrote, goOn := make(chan struct{}, 2), make(chan struct{})
@@ -302,8 +306,8 @@ func TestRoomWhileTheRestIsWritten(t *testing.T) {
 	up.wait(t, "Down", func() bool { return len(up.downs) == 1 })
 }
 
-// TestSenderFillsTheSocket: if the socket accepts only part of a sender's own write, the rest follows once and in
-// order.
+// TestSenderFillsTheSocket: if the socket accepts only part of a sender's own write, the rest
+// follows once and in order.
 func TestSenderFillsTheSocket(t *testing.T) {
 	t.Parallel()
 	goOn := make(chan struct{})
@@ -337,8 +341,8 @@ func TestSenderFillsTheSocket(t *testing.T) {
 	same(t, got.received(), want, 2)
 }
 
-// TestSendersShareAConnection: several goroutines send on one stream, so that senders and the connection's goroutine
-// take turns writing. The packets of each arrive complete and in order.
+// TestSendersShareAConnection: several goroutines send on one stream, so that senders and the
+// connection's goroutine take turns writing. The packets of each arrive complete and in order.
 func TestSendersShareAConnection(t *testing.T) {
 	sampleModes(t)
 	t.Parallel()
@@ -392,8 +396,9 @@ func TestSendersShareAConnection(t *testing.T) {
 	}
 }
 
-// TestGroupsShareAQueue: a group that floods a stream to a peer that reads nothing leaves room for others. Only its own packets are
-// refused, and only it is told. It can go on once the peer reads again, and the other group's packets are complete.
+// TestGroupsShareAQueue: a group that floods a stream to a peer that reads nothing leaves room for
+// others. Only its own packets are refused, and only it is told. It can go on once the peer reads
+// again, and the other group's packets are complete.
 func TestGroupsShareAQueue(t *testing.T) {
 	t.Parallel()
 	const busy, quiet, size = 1, 2, 100 << 10

@@ -2,6 +2,6 @@
 
 package netio
 
-// raceEnabled is set because sync.Pool drops values at random under the race detector, so allocations can't be
-// counted.
+// raceEnabled is set because sync.Pool drops values at random under the race detector, so
+// allocations can't be counted.
 const raceEnabled = true

@@ -9,15 +9,16 @@ import (
 	"time"
 )
 
-// nextAddressAfter is how long an address of a name may be silent before the next one is tried beside it (RFC 8305,
-// section 5).
+// nextAddressAfter is how long an address of a name may be silent before the next one is tried
+// beside it (RFC 8305, section 5).
 const nextAddressAfter = 250 * time.Millisecond
 
-// dial connects to host:port and calls use, which closes a connection that it doesn't need. A name may have several
-// addresses. use gets a connection to each that answers, one after the other, until it returns nil.
+// dial connects to host:port and calls use, which closes a connection that it doesn't need. A name
+// may have several addresses. use gets a connection to each that answers, one after the other,
+// until it returns nil.
 //
-// [net.Dialer] can't do that: it returns the first connection, even if another node answers there, and an address that
-// drops packets uses up all of DialTimeout.
+// [net.Dialer] can't do that: it returns the first connection, even if another node answers there,
+// and an address that drops packets uses up all of DialTimeout.
 func (t *TCP) dial(ctx context.Context, address string, use func(net.Conn) error) error {
 	if t.cfg.Dialer != nil {
 		c, err := t.dialOwn(ctx, address)
@@ -67,8 +68,9 @@ func lookup(ctx context.Context, host string, port int) (all []*net.TCPAddr, err
 	return all, err
 }
 
-// dialOne connects to one address. A connection to loopback comes from 127.0.0.1 by default. It is made from the address
-// that this node listens on instead, since the peer will look for the node where its connections come from.
+// dialOne connects to one address. A connection to loopback comes from 127.0.0.1 by default. It is
+// made from the address that this node listens on instead, since the peer will look for the node
+// where its connections come from.
 func (t *TCP) dialOne(ctx context.Context, to *net.TCPAddr) (*net.TCPConn, error) {
 	dialer := net.Dialer{Timeout: t.cfg.DialTimeout, KeepAliveConfig: t.keepAlive()}
 	// A longer timeout is meant for links that need repeated SYNs, which refuseAtOnce turns off

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestNameWithSeveralAddresses: one that drops packets doesn't keep the node from the next, nor does one where somebody
-// else answers.
+// TestNameWithSeveralAddresses: one that drops packets doesn't keep the node from the next, nor
+// does one where somebody else answers.
 func TestNameWithSeveralAddresses(t *testing.T) {
 	t.Parallel()
 	tr := start(t, testConfig(1), newSink())
@@ -54,7 +54,8 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	}
 }
 
-// TestPeerIsFoundWhereItComesFrom: a pod has a new address, but the name that it announces still leads to the old one.
+// TestPeerIsFoundWhereItComesFrom: a pod has a new address, but the name that it announces still
+// leads to the old one.
 func TestPeerIsFoundWhereItComesFrom(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(2)

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestRefusalTellsNothing: without TLS, the cluster ID and the incarnation identify a node, so a refusal must not
-// reveal them.
+// TestRefusalTellsNothing: without TLS, the cluster ID and the incarnation identify a node, so a
+// refusal must not reveal them.
 func TestRefusalTellsNothing(t *testing.T) {
 	t.Parallel()
 	outsider := false

@@ -20,8 +20,8 @@ type oneWay struct {
 
 func (o *oneWay) Read(b []byte) (int, error) { return o.in.Read(b) }
 
-// TestAcceptingSideRefuses checks the answer, the cause and that each refusal is logged once, however often it is
-// tried.
+// TestAcceptingSideRefuses checks the answer, the cause and that each refusal is logged once,
+// however often it is tried.
 func TestAcceptingSideRefuses(t *testing.T) {
 	t.Parallel()
 	log, got := newLogSink(), newSink()
@@ -193,7 +193,8 @@ func TestBadBytesEndTheConnection(t *testing.T) {
 	same(t, got.received(), []codec.Packet{want}, 1)
 }
 
-// TestBytesOnADialedConnectionEndIt: after its answer, a peer must send nothing on a dialed connection.
+// TestBytesOnADialedConnectionEndIt: after its answer, a peer must send nothing on a dialed
+// connection.
 func TestBytesOnADialedConnectionEndIt(t *testing.T) {
 	t.Parallel()
 	up := newSink()
@@ -215,8 +216,8 @@ func TestBytesOnADialedConnectionEndIt(t *testing.T) {
 	}
 }
 
-// TestSlowHandshakesEnd: silence, half a handshake and single bytes all end at the deadline, which counts from the
-// start.
+// TestSlowHandshakesEnd: silence, half a handshake and single bytes all end at the deadline, which
+// counts from the start.
 func TestSlowHandshakesEnd(t *testing.T) {
 	t.Parallel()
 	cfg := plainConfig(2)
@@ -289,8 +290,8 @@ func TestTooManyOpenFilesDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// TestNewerConnectionReplacesTheOlder: once a newer connection of a stream is up, nothing of the old one is
-// delivered.
+// TestNewerConnectionReplacesTheOlder: once a newer connection of a stream is up, nothing of the
+// old one is delivered.
 func TestNewerConnectionReplacesTheOlder(t *testing.T) {
 	t.Parallel()
 	got := newSink()
@@ -319,8 +320,8 @@ func TestNewerConnectionReplacesTheOlder(t *testing.T) {
 	}
 }
 
-// TestLanesAreConnectionsOfTheirOwn: a connection replaces only one of the same stream, and a message of another
-// stream ends only its connection.
+// TestLanesAreConnectionsOfTheirOwn: a connection replaces only one of the same stream, and a
+// message of another stream ends only its connection.
 func TestLanesAreConnectionsOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	got := newSink()
@@ -358,8 +359,8 @@ func TestLanesAreConnectionsOfTheirOwn(t *testing.T) {
 	}
 }
 
-// TestReplacedConnectionDeliversNothing: data that the old connection's loop is handling when it is replaced isn't
-// delivered.
+// TestReplacedConnectionDeliversNothing: data that the old connection's loop is handling when it is
+// replaced isn't delivered.
 func TestReplacedConnectionDeliversNothing(t *testing.T) {
 	t.Parallel()
 	got := newSink()

@@ -34,7 +34,8 @@ func takeAllFiles(t *testing.T) (release func()) {
 	return release
 }
 
-// TestFileNumbersThatRunOutForAMoment: neither side stops working, fills the log or keeps a CPU busy.
+// TestFileNumbersThatRunOutForAMoment: neither side stops working, fills the log or keeps a CPU
+// busy.
 func TestFileNumbersThatRunOutForAMoment(t *testing.T) {
 	log := newLogSink()
 	cfg := plainConfig(1)

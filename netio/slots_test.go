@@ -16,8 +16,8 @@ func rarelyDialing(id codec.NodeID) Config {
 	return cfg
 }
 
-// TestCopyOfANodeIsRefused: a second process with the id of a connected node is refused, and both sides log the two
-// addresses.
+// TestCopyOfANodeIsRefused: a second process with the id of a connected node is refused, and both
+// sides log the two addresses.
 func TestCopyOfANodeIsRefused(t *testing.T) {
 	t.Parallel()
 	log, copyLog, got := newLogSink(), newLogSink(), newSink()
@@ -50,8 +50,9 @@ func TestCopyOfANodeIsRefused(t *testing.T) {
 	waitAllUp(t, copied, 1)
 }
 
-// TestHalfOpenConnectionLocksNobodyOut: a machine that lost power doesn't end its connections. Its node is accepted
-// from another address after PeerTimeout, even if the old connection stays open here.
+// TestHalfOpenConnectionLocksNobodyOut: a machine that lost power doesn't end its connections. Its
+// node is accepted from another address after PeerTimeout, even if the old connection stays open
+// here.
 func TestHalfOpenConnectionLocksNobodyOut(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(1)
@@ -72,8 +73,8 @@ func TestHalfOpenConnectionLocksNobodyOut(t *testing.T) {
 	}
 }
 
-// TestProcessesThatTakeTurnsAreReported: two processes with the same address, for example behind NAT, can't be told
-// apart. But a single process doesn't keep replacing its own open connection.
+// TestProcessesThatTakeTurnsAreReported: two processes with the same address, for example behind
+// NAT, can't be told apart. But a single process doesn't keep replacing its own open connection.
 func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
 	t.Parallel()
 	log := newLogSink()
@@ -95,8 +96,8 @@ func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
 	}
 }
 
-// TestNodeFoundAtHomeComesBeforeItsCopy: if both processes are new to a node, it prefers the one that it can dial
-// itself.
+// TestNodeFoundAtHomeComesBeforeItsCopy: if both processes are new to a node, it prefers the one
+// that it can dial itself.
 func TestNodeFoundAtHomeComesBeforeItsCopy(t *testing.T) {
 	t.Parallel()
 	a := start(t, testConfig(1), newSink())

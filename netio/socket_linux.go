@@ -42,7 +42,8 @@ func newEagerWriter(conn syscall.RawConn) *eagerWriter {
 	return w
 }
 
-// write writes as many bytes as the socket accepts at once, and returns that number. An error is left to the next write.
+// write writes as many bytes as the socket accepts at once, and returns that number. An error is
+// left to the next write.
 func (w *eagerWriter) write(slices [][]byte) int {
 	w.vectors, w.written = w.vectors[:0], 0
 	for _, b := range slices {
@@ -55,7 +56,8 @@ func (w *eagerWriter) write(slices [][]byte) int {
 	return w.written
 }
 
-// reader returns the function that reads the connection, for one goroutine and buffers that are not empty.
+// reader returns the function that reads the connection, for one goroutine and buffers that are not
+// empty.
 func (s *peerConn) reader() func([]byte) (int, error) {
 	conn := socketOf(s.Conn)
 	if conn == nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestSilentPeersAreTimedOutByTheSystem: the system closes the connection of a peer that is silent for PeerTimeout.
-// This checks that the timeouts are set on both sides, and on the descriptor that the event loop uses.
+// TestSilentPeersAreTimedOutByTheSystem: the system closes the connection of a peer that is silent
+// for PeerTimeout. This checks that the timeouts are set on both sides, and on the descriptor that
+// the event loop uses.
 func TestSilentPeersAreTimedOutByTheSystem(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(1)

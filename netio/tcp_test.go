@@ -49,7 +49,8 @@ func TestTwoNodesTalkOnAllLanesBothWays(t *testing.T) {
 	})
 }
 
-// TestOrderUnderLoad keeps a window of packets in flight, so that none is refused. All must arrive in order.
+// TestOrderUnderLoad keeps a window of packets in flight, so that none is refused. All must arrive
+// in order.
 func TestOrderUnderLoad(t *testing.T) {
 	t.Parallel()
 	const window = 500
@@ -131,8 +132,8 @@ func TestPeerRestartReconnectsAndTellsDown(t *testing.T) {
 	}
 }
 
-// TestPeerThatConnectsIsDialedAtOnce: a returning peer doesn't wait for answers until the next attempt to reach it is
-// due.
+// TestPeerThatConnectsIsDialedAtOnce: a returning peer doesn't wait for answers until the next
+// attempt to reach it is due.
 func TestPeerThatConnectsIsDialedAtOnce(t *testing.T) {
 	t.Parallel()
 	cfg, back := testConfig(1), testConfig(2)
@@ -145,8 +146,8 @@ func TestPeerThatConnectsIsDialedAtOnce(t *testing.T) {
 	waitAllUp(t, a, 2)
 }
 
-// TestDownComesBeforeTheLaneTakesPacketsAgain: packets refused without a connection are reported before the stream
-// accepts others.
+// TestDownComesBeforeTheLaneTakesPacketsAgain: packets refused without a connection are reported
+// before the stream accepts others.
 func TestDownComesBeforeTheLaneTakesPacketsAgain(t *testing.T) {
 	t.Parallel()
 	up := newSink()
@@ -345,9 +346,9 @@ func TestPeerThatMovesOrLeaves(t *testing.T) {
 	}
 }
 
-// TestPeerIsFoundWhereItSaysItListens: a peer that moved is dialed at the address from its handshake while SetPeers
-// has the old one, where nothing or another node may listen. If the announced address is the old one, that from
-// SetPeers works.
+// TestPeerIsFoundWhereItSaysItListens: a peer that moved is dialed at the address from its
+// handshake while SetPeers has the old one, where nothing or another node may listen. If the
+// announced address is the old one, that from SetPeers works.
 func TestPeerIsFoundWhereItSaysItListens(t *testing.T) {
 	t.Parallel()
 	other := start(t, testConfig(3), newSink())
@@ -361,7 +362,8 @@ func TestPeerIsFoundWhereItSaysItListens(t *testing.T) {
 			a.Send(codec.LaneControl, []codec.Packet{heartbeat(2, 1)})
 			got.wait(t, "a packet at the announced address", func() bool { return len(got.packets) == 1 })
 
-			// The peer goes and comes back at the address from SetPeers. The announced one is now old.
+			// The peer goes and comes back at the address from SetPeers. The announced one is now
+			// old.
 			if err := b.Close(); err != nil {
 				t.Fatal(err)
 			}
@@ -376,8 +378,8 @@ func TestPeerIsFoundWhereItSaysItListens(t *testing.T) {
 	}
 }
 
-// TestEventLoopsThatStopAreReported stops gnet's loops behind the transport's back, since they don't stop by
-// themselves in practice.
+// TestEventLoopsThatStopAreReported stops gnet's loops behind the transport's back, since they
+// don't stop by themselves in practice.
 func TestEventLoopsThatStopAreReported(t *testing.T) {
 	t.Parallel()
 	log := newLogSink()
@@ -418,8 +420,8 @@ func TestNodeWithoutPeersAnswersWhoDialedIt(t *testing.T) {
 	answered.wait(t, "the second answer", func() bool { return len(answered.packets) == 2 })
 }
 
-// TestLearnedPeerIsKeptWhileItIsConnected: a peer known only by its handshake is dialed until it disconnects. If
-// SetPeers named and dropped it, it is dialed again when there is a packet for it.
+// TestLearnedPeerIsKeptWhileItIsConnected: a peer known only by its handshake is dialed until it
+// disconnects. If SetPeers named and dropped it, it is dialed again when there is a packet for it.
 func TestLearnedPeerIsKeptWhileItIsConnected(t *testing.T) {
 	t.Parallel()
 	got := newSink()

@@ -13,24 +13,24 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TLS selects the certificates for mutual TLS 1.3 between nodes. README.md says how to create them, and how to
-// introduce TLS without an outage.
+// TLS selects the certificates for mutual TLS 1.3 between nodes. README.md says how to create them,
+// and how to introduce TLS without an outage.
 type TLS struct {
-	// Certificate, Key and Authorities are PEM files: this node's certificate, followed by intermediate ones if there
-	// are any; its private key; and the certificates of all accepted authorities, including its own. The certificate
-	// names the node by a URI among its subject alternative names: spiffe://DOMAIN/millrace/CLUSTER/peer/NODE, with
-	// any DOMAIN.
+	// Certificate, Key and Authorities are PEM files: this node's certificate, followed by
+	// intermediate ones if there are any; its private key; and the certificates of all accepted
+	// authorities, including its own. The certificate names the node by a URI among its subject
+	// alternative names: spiffe://DOMAIN/millrace/CLUSTER/peer/NODE, with any DOMAIN.
 	//
-	// The node checks the files every two seconds and uses new ones for new connections. If they can't be used, it
-	// logs why and keeps the old ones.
+	// The node checks the files every two seconds and uses new ones for new connections. If they
+	// can't be used, it logs why and keeps the old ones.
 	Certificate, Key, Authorities string
-	// Config is the program's own configuration instead of files. It needs RootCAs, and either Certificates or both
-	// GetCertificate and GetClientCertificate, which may return a different certificate for each connection.
-	// ClientCAs defaults to RootCAs.
+	// Config is the program's own configuration instead of files. It needs RootCAs, and either
+	// Certificates or both GetCertificate and GetClientCertificate, which may return a different
+	// certificate for each connection. ClientCAs defaults to RootCAs.
 	//
-	// With InsecureSkipVerify and without RootCAs, VerifyConnection or VerifyPeerCertificate must verify the
-	// certificates of both incoming and outgoing connections; use that for authorities that change. Certificates name
-	// nodes by the URI above in any case. Host names are ignored.
+	// With InsecureSkipVerify and without RootCAs, VerifyConnection or VerifyPeerCertificate must
+	// verify the certificates of both incoming and outgoing connections; use that for authorities
+	// that change. Certificates name nodes by the URI above in any case. Host names are ignored.
 	Config *tls.Config
 	// AllowPlain is for moving a cluster from plain connections to TLS or back: the node accepts
 	// both kinds, and connects without TLS to peers that don't accept it. Since that protects
@@ -51,12 +51,12 @@ func (c *Config) credentials() (*trust.Credentials, error) {
 	return found, nil
 }
 
-// handshakeBytesMax limits what a peer may send before it has proved its identity. Nodes send about 3 KiB; crypto/tls
-// alone would accept a quarter of a megabyte.
+// handshakeBytesMax limits what a peer may send before it has proved its identity. Nodes send about
+// 3 KiB; crypto/tls alone would accept a quarter of a megabyte.
 const handshakeBytesMax = 32 << 10
 
-// sealBytesMax limits one write with TLS, and so the two buffers that a connection keeps for encrypted data. It is as
-// fast as writeBytesMax.
+// sealBytesMax limits one write with TLS, and so the two buffers that a connection keeps for
+// encrypted data. It is as fast as writeBytesMax.
 const sealBytesMax = 64 << 10
 
 const recordBytes = 16 << 10
@@ -74,9 +74,9 @@ const (
 	withoutTLS = false
 )
 
-// peerConn is a connection after the handshake, plain or with TLS. The output of crypto/tls is collected in memory
-// and written like the data of a plain connection: by the sender itself or by the connection's goroutine, in equally
-// large writes.
+// peerConn is a connection after the handshake, plain or with TLS. The output of crypto/tls is
+// collected in memory and written like the data of a plain connection: by the sender itself or by
+// the connection's goroutine, in equally large writes.
 type peerConn struct {
 	net.Conn
 	raw    net.Conn    // as it was accepted or dialed
@@ -95,8 +95,8 @@ type socket struct {
 	// change after the handshake.
 	allowed int
 
-	// mu guards the fields below. A lock and not an owner, because a reader may have to answer with a record while
-	// another goroutine writes.
+	// mu guards the fields below. A lock and not an owner, because a reader may have to answer with
+	// a record while another goroutine writes.
 	mu      sync.Mutex
 	gathers bool // written bytes are collected in out
 	out     []byte
@@ -149,8 +149,8 @@ const (
 	writeThrough = false
 )
 
-// begin lifts the limits of the handshake. If gathers is set, the output of TLS is collected from now on, for
-// seal on a dialed connection, or for an event loop.
+// begin lifts the limits of the handshake. If gathers is set, the output of TLS is collected from
+// now on, for seal on a dialed connection, or for an event loop.
 func (s *peerConn) begin(gathers bool) {
 	if s.under != nil {
 		s.under.allowed = -1
@@ -160,7 +160,8 @@ func (s *peerConn) begin(gathers bool) {
 	}
 }
 
-// seal encrypts the slices of one write and returns the bytes to send. All records but the last are full.
+// seal encrypts the slices of one write and returns the bytes to send. All records but the last are
+// full.
 func (s *peerConn) seal(slices [][]byte) ([]byte, error) {
 	record := s.record[:0]
 	for _, b := range slices {
@@ -251,8 +252,8 @@ func (t *TCP) secureAccepted(c net.Conn) (*peerConn, error) {
 	return nil, err
 }
 
-// hangUp lets the peer read why it is refused: if unread bytes were left at the close, the system would discard the
-// answer. It waits no longer than a handshake may take.
+// hangUp lets the peer read why it is refused: if unread bytes were left at the close, the system
+// would discard the answer. It waits no longer than a handshake may take.
 func hangUp(c net.Conn) {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		_ = half.CloseWrite()
@@ -270,8 +271,8 @@ func (t *TCP) secure(c *tls.Conn, k *socket) (s *peerConn, err error) {
 	return &peerConn{Conn: c, raw: k.Conn, under: k, party: t.trust.PartyOf(&state)}, nil
 }
 
-// otherRefuses is the advice for a peer that ended the TLS handshake, nearly always because of this node's
-// certificate.
+// otherRefuses is the advice for a peer that ended the TLS handshake, nearly always because of this
+// node's certificate.
 const otherRefuses = "it refuses this node's certificate; its own log says why"
 
 func isTimeout(err error) bool {

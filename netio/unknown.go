@@ -7,17 +7,20 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Accept limits apply only to unknown peers: nodes that completed a handshake but aren't named by SetPeers. One of
-// them may be a member that this node doesn't know yet because it lags behind, perhaps even the leader. So a new one
-// is always accepted, and the one that has been silent for longest is disconnected.
+// Accept limits apply only to unknown peers: nodes that completed a handshake but aren't named by
+// SetPeers. One of them may be a member that this node doesn't know yet because it lags behind,
+// perhaps even the leader. So a new one is always accepted, and the one that has been silent for
+// longest is disconnected.
 
 const (
 	// unknownPeersMax limits the connected unknown peers: as many as a cluster can have members.
 	unknownPeersMax = codec.MembershipNodesMax
-	// unknownBytesMax limits the incomplete messages of all unknown peers together to about the size of the largest
-	// message. A single one may always complete its message, since it may be the leader.
+	// unknownBytesMax limits the incomplete messages of all unknown peers together to about the
+	// size of the largest message. A single one may always complete its message, since it may be
+	// the leader.
 	unknownBytesMax = 64 << 20
-	// pendingSmall is the size up to which an incomplete message disconnects nobody, and needs no look at the others.
+	// pendingSmall is the size up to which an incomplete message disconnects nobody, and needs no
+	// look at the others.
 	pendingSmall = 64 << 10
 )
 
@@ -33,8 +36,8 @@ type unknownPeer struct {
 	here  bool   // one of them comes from the address in question
 }
 
-// makeRoom returns the connections to close before an unknown peer is accepted: if a limit is reached, those of the
-// one that has been silent for longest. t.mu is held.
+// makeRoom returns the connections to close before an unknown peer is accepted: if a limit is
+// reached, those of the one that has been silent for longest. t.mu is held.
 func (t *TCP) makeRoom(in *inConn) (leaving []*inConn, limit Cause) {
 	in.heard.Store(t.arrivals.Add(1))
 	// With so few connections in all, no limit can be reached.
@@ -88,8 +91,9 @@ func (t *TCP) makeRoom(in *inConn) (leaving []*inConn, limit Cause) {
 	return leaving, limit
 }
 
-// notePending records the size of the connection's incomplete message, and closes connections of other unknown peers
-// if all such messages together are too large. It runs where the connection is read, without the slot's lock.
+// notePending records the size of the connection's incomplete message, and closes connections of
+// other unknown peers if all such messages together are too large. It runs where the connection is
+// read, without the slot's lock.
 func (in *inConn) notePending() {
 	pendingBytes := int64(cap(in.parser.pending))
 	before := in.pendingBytes.Load()
@@ -111,8 +115,8 @@ func (in *inConn) notePending() {
 	}
 }
 
-// overLimit returns the connections of unknown peers to close so that in may keep its incomplete message, longest
-// silent first. Members may always keep theirs.
+// overLimit returns the connections of unknown peers to close so that in may keep its incomplete
+// message, longest silent first. Members may always keep theirs.
 func (t *TCP) overLimit(in *inConn) (leaving []*inConn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

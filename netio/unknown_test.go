@@ -33,8 +33,8 @@ func isOpen(t testing.TB, c net.Conn) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// TestMembersAreNeverCounted: hundreds of members behind one address keep all of their connections, whatever the
-// limits are.
+// TestMembersAreNeverCounted: hundreds of members behind one address keep all of their connections,
+// whatever the limits are.
 func TestMembersAreNeverCounted(t *testing.T) {
 	sampleModes(t)
 	t.Parallel()
@@ -65,8 +65,8 @@ func TestMembersAreNeverCounted(t *testing.T) {
 	}
 }
 
-// TestUnknownPeerReplacesTheQuietest: a new one is always accepted, because it may be the leader of a node that lags
-// behind.
+// TestUnknownPeerReplacesTheQuietest: a new one is always accepted, because it may be the leader of
+// a node that lags behind.
 func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 	sampleModes(t)
 	t.Parallel()
@@ -109,8 +109,8 @@ func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 	}
 }
 
-// TestUnknownPeersHoldLittleMemory: when incomplete messages of unknown peers need too much memory, the oldest of
-// them are dropped. Members keep theirs.
+// TestUnknownPeersHoldLittleMemory: when incomplete messages of unknown peers need too much memory,
+// the oldest of them are dropped. Members keep theirs.
 func TestUnknownPeersHoldLittleMemory(t *testing.T) {
 	t.Parallel()
 	got := newSink()

@@ -9,11 +9,13 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A node that listens on all of its addresses announces no host, and peers use the one that its connections come from
-// (see reachable). That can't be stored in a membership, which every node reads.
+// A node that listens on all of its addresses announces no host, and peers use the one that its
+// connections come from (see reachable). That can't be stored in a membership, which every node
+// reads.
 
-// PeerAddr returns an address that other nodes can dial. If the node listens on all of its addresses, the host is the
-// one that it uses to reach peers on other machines, or the machine's only one. If neither is known it returns Addr.
+// PeerAddr returns an address that other nodes can dial. If the node listens on all of its
+// addresses, the host is the one that it uses to reach peers on other machines, or the machine's
+// only one. If neither is known it returns Addr.
 func (t *TCP) PeerAddr() string {
 	address := t.Addr()
 	host, port, err := net.SplitHostPort(address)
@@ -60,9 +62,9 @@ func interfaceHosts() (hosts []netip.Addr) {
 	return hosts
 }
 
-// ownHost returns the address at which other machines reach this one: the first one used to connect to another
-// machine, or else the machine's only IPv4 address or, if there is none, its only IPv6 address. It returns the zero
-// Addr if that is ambiguous.
+// ownHost returns the address at which other machines reach this one: the first one used to connect
+// to another machine, or else the machine's only IPv4 address or, if there is none, its only IPv6
+// address. It returns the zero Addr if that is ambiguous.
 func ownHost(connected, machine []netip.Addr) netip.Addr {
 	if i := slices.IndexFunc(connected, netip.Addr.IsGlobalUnicast); i >= 0 {
 		return connected[i]
@@ -80,12 +82,12 @@ func ownHost(connected, machine []netip.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// Where returns the address at which this node is connected to a member, and the one that the member announces; "" if
-// unknown. last is where the member was reached before this node started, or where another member reaches it, or "". It is
-// tried after the other addresses.
+// Where returns the address at which this node is connected to a member, and the one that the
+// member announces; "" if unknown. last is where the member was reached before this node started,
+// or where another member reaches it, or "". It is tried after the other addresses.
 //
-// For this node itself, both are the address at which others can reach it: the one in the membership while the node
-// listens there.
+// For this node itself, both are the address at which others can reach it: the one in the
+// membership while the node listens there.
 func (t *TCP) Where(n codec.Node, last string) (reached, named string) {
 	if n.ID == t.cfg.Node {
 		return t.whereSelf(n.Address)
@@ -109,8 +111,8 @@ func (t *TCP) Where(n codec.Node, last string) (reached, named string) {
 	return reached, named
 }
 
-// whereSelf returns the address at which others can reach this node. It returns "" if the node advertises an address
-// that it doesn't listen on: only the others know whether that works.
+// whereSelf returns the address at which others can reach this node. It returns "" if the node
+// advertises an address that it doesn't listen on: only the others know whether that works.
 func (t *TCP) whereSelf(address string) (reached, named string) {
 	if t.listensAt(address) {
 		return address, address
@@ -124,8 +126,8 @@ func (t *TCP) whereSelf(address string) (reached, named string) {
 	return own, own
 }
 
-// listensAt reports whether this node listens at an address. It returns true for host names, which could resolve to
-// anything.
+// listensAt reports whether this node listens at an address. It returns true for host names, which
+// could resolve to anything.
 func (t *TCP) listensAt(address string) bool {
 	at, err := netip.ParseAddrPort(address)
 	return slices.ContainsFunc(t.listeners, func(l net.Listener) bool {

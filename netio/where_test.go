@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestOwnHost: on a machine with several networks, only its connections show at which address others reach it.
+// TestOwnHost: on a machine with several networks, only its connections show at which address
+// others reach it.
 func TestOwnHost(t *testing.T) {
 	t.Parallel()
 	hosts := func(text string) (all []netip.Addr) {
@@ -62,8 +63,8 @@ func startAs(t *testing.T, cfg Config, change func(*TCP)) *TCP {
 	return tr
 }
 
-// TestNodeThatListensEverywhere: it learns its address from its connections. It never returns an address that would
-// lead other machines to themselves.
+// TestNodeThatListensEverywhere: it learns its address from its connections. It never returns an
+// address that would lead other machines to themselves.
 func TestNodeThatListensEverywhere(t *testing.T) {
 	t.Parallel()
 	a := startAs(t, testConfig(1), func(tr *TCP) { tr.wrapListener = func(l net.Listener) net.Listener { return everywhere{l} } })
@@ -81,8 +82,8 @@ func TestNodeThatListensEverywhere(t *testing.T) {
 	}
 }
 
-// TestPeerIsLookedForWhereItWas: a peer that isn't at its address in the membership is found where it was reached
-// before this node's restart.
+// TestPeerIsLookedForWhereItWas: a peer that isn't at its address in the membership is found where
+// it was reached before this node's restart.
 func TestPeerIsLookedForWhereItWas(t *testing.T) {
 	t.Parallel()
 	a, b := start(t, testConfig(1), newSink()), start(t, testConfig(2), newSink())
@@ -91,8 +92,8 @@ func TestPeerIsLookedForWhereItWas(t *testing.T) {
 	until(t, "a connection", func() bool { reached, _ := a.Where(named, b.Addr()); return reached == b.Addr() })
 }
 
-// TestCorrectedAddressIsDialed: a connection survives the correction of its peer's address. The next one uses only
-// the new address.
+// TestCorrectedAddressIsDialed: a connection survives the correction of its peer's address. The
+// next one uses only the new address.
 func TestCorrectedAddressIsDialed(t *testing.T) {
 	t.Parallel()
 	old := codec.Node{ID: 2, Address: loopback.Address(t)}

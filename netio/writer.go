@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// joinBodyMax is the largest frame or data that is copied behind its header. A larger one gets its own slice in
-	// the system call, which then costs less than the copy.
+	// joinBodyMax is the largest frame or data that is copied behind its header. A larger one gets
+	// its own slice in the system call, which then costs less than the copy.
 	joinBodyMax = 2 << 10
 	// joinBytes is the size of the buffer for headers and small bodies.
 	joinBytes = 64 << 10
@@ -20,7 +20,8 @@ const (
 	queueKeep = 4096
 )
 
-// writer turns packets into writes: headers and small bodies joined in one buffer, large bodies without a copy.
+// writer turns packets into writes: headers and small bodies joined in one buffer, large bodies
+// without a copy.
 //
 // Owner: the writing goroutine.
 type writer struct {
@@ -36,8 +37,8 @@ type writer struct {
 
 func wireSize(p *codec.Packet) int { return codec.MessageHeaderSize + len(p.Body()) }
 
-// fill prepares the next write in w.slices. It returns its size in bytes and the number of messages begun in it, 0
-// when nothing is left.
+// fill prepares the next write in w.slices. It returns its size in bytes and the number of messages
+// begun in it, 0 when nothing is left.
 func (w *writer) fill() (bytes, messages int) {
 	if w.join == nil {
 		w.join = make([]byte, 0, joinBytes)

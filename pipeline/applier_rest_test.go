@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// An applier has a goroutine only while there is work, or until it is told to rest, and loses nothing by that.
+// An applier has a goroutine only while there is work, or until it is told to rest, and loses
+// nothing by that.
 func TestApplierRests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

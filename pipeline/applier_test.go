@@ -56,7 +56,8 @@ func newTestApplier(t testing.TB, sm StateMachine, events ApplierEvents) *Applie
 	return a
 }
 
-// frameWith returns a frame, the batch that made it, and a function that collects the batch's answers.
+// frameWith returns a frame, the batch that made it, and a function that collects the batch's
+// answers.
 func frameWith(t *testing.T, first codec.Index, entries ...string) (codec.Frame, *Batch, func() string) {
 	t.Helper()
 	in := newTestIntake(t, IntakeConfig{})
@@ -170,8 +171,8 @@ func TestApplierReportsRoomWhenAsked(t *testing.T) {
 	}
 }
 
-// TestAwaitKeepsItsPlace: Await calls its function after everything pushed before it, or with the failure that
-// stopped the state machine.
+// TestAwaitKeepsItsPlace: Await calls its function after everything pushed before it, or with the
+// failure that stopped the state machine.
 func TestAwaitKeepsItsPlace(t *testing.T) {
 	sm := &journal{failAt: "c"}
 	failed := make(chan error, 1)
@@ -201,8 +202,8 @@ func TestAwaitKeepsItsPlace(t *testing.T) {
 	}
 }
 
-// TestFailureEndsEachItemOnce: items that were completed before the state machine fails are not ended again. A batch
-// that is ended twice would be reused by two owners.
+// TestFailureEndsEachItemOnce: items that were completed before the state machine fails are not
+// ended again. A batch that is ended twice would be reused by two owners.
 func TestFailureEndsEachItemOnce(t *testing.T) {
 	a := &Applier{clock: new(ApplierStart).clock(), sm: &journal{failAt: "b"}, state: appliedState{sessions: session.NewTable()}}
 	_, refused, told := frameWith(t, 1, "x")

@@ -15,8 +15,8 @@ func submit(t *testing.T, in *Intake, p Proposal) {
 	}
 }
 
-// TestBatchesHoldEntriesOfTheSameAttrs: a new frame begins when the kind of the entries changes, or the leadership
-// that they require. The order stays.
+// TestBatchesHoldEntriesOfTheSameAttrs: a new frame begins when the kind of the entries changes, or
+// the leadership that they require. The order stays.
 func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 3})
 	lead := codec.LeaderID{Term: 7, Node: 2}

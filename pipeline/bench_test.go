@@ -44,7 +44,8 @@ func (c *counting) Apply(entries []Entry, _ []Result) error {
 	return nil
 }
 
-// BenchmarkApply measures the applier with frames of 128-byte entries and a state machine that does nothing.
+// BenchmarkApply measures the applier with frames of 128-byte entries and a state machine that does
+// nothing.
 func BenchmarkApply(b *testing.B) {
 	for _, entries := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("entries=%d", entries), func(b *testing.B) {
@@ -123,8 +124,8 @@ func BenchmarkCommitStage(b *testing.B) {
 	}
 }
 
-// TestCallFillsTwoCacheLines: a third cache line would travel between the cores of the caller and of the answering
-// goroutine for every proposal.
+// TestCallFillsTwoCacheLines: a third cache line would travel between the cores of the caller and
+// of the answering goroutine for every proposal.
 func TestCallFillsTwoCacheLines(t *testing.T) {
 	if size := unsafe.Sizeof(call{}); size > 128 {
 		t.Errorf("a call has %d bytes, want at most 128", size)

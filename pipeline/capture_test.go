@@ -97,8 +97,8 @@ func sealed(t *testing.T, kind codec.EntryKind, first codec.Index, entries ...[]
 	return f
 }
 
-// pushSession pushes a frame of session entries and returns a function with the answers so far. Sessions are
-// registered with their index as id.
+// pushSession pushes a frame of session entries and returns a function with the answers so far.
+// Sessions are registered with their index as id.
 func pushSession(t *testing.T, a *Applier, first codec.Index, entries ...session.Entry) func() string {
 	t.Helper()
 	encoded := make([][]byte, len(entries))
@@ -187,8 +187,9 @@ func sync1(t *testing.T, a *Applier) (Captured, error) {
 	return c, err
 }
 
-// TestCaptureIsExact: a capture holds the state as of its entry, even if more is applied before it is written. A node
-// restored from it continues exactly like the captured one, with membership and sessions.
+// TestCaptureIsExact: a capture holds the state as of its entry, even if more is applied before it
+// is written. A node restored from it continues exactly like the captured one, with membership and
+// sessions.
 func TestCaptureIsExact(t *testing.T) {
 	members := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1, Address: "a"})
 	a := newTestApplier(t, &keptJournal{}, ApplierEvents{})
@@ -356,7 +357,8 @@ func TestRestoreWithoutStateMachine(t *testing.T) {
 	a.Close()
 }
 
-// TestAppliedIDIsOfOneMoment: a log id that is read while it changes is the old or the new one, never a mixture.
+// TestAppliedIDIsOfOneMoment: a log id that is read while it changes is the old or the new one,
+// never a mixture.
 func TestAppliedIDIsOfOneMoment(t *testing.T) {
 	var cell logIDCell
 	done := make(chan struct{})
@@ -377,8 +379,8 @@ func TestAppliedIDIsOfOneMoment(t *testing.T) {
 	<-done
 }
 
-// TestSessionsThatCanNotBeRead: an unknown version and damage are different errors. Empty sessions mean that the
-// state machine was given nothing.
+// TestSessionsThatCanNotBeRead: an unknown version and damage are different errors. Empty sessions
+// mean that the state machine was given nothing.
 func TestSessionsThatCanNotBeRead(t *testing.T) {
 	if given, err := SessionsGiven(nil); err != nil || !given.IsZero() {
 		t.Errorf("no sessions: %v, %v", given, err)
@@ -392,7 +394,8 @@ func TestSessionsThatCanNotBeRead(t *testing.T) {
 	}
 }
 
-// TestMembershipWithMoreBehindIt: after a membership that can't be decoded the applier applies nothing more.
+// TestMembershipWithMoreBehindIt: after a membership that can't be decoded the applier applies
+// nothing more.
 func TestMembershipWithMoreBehindIt(t *testing.T) {
 	members := codec.NewMembership(codec.OneLeaderPerTerm, codec.Node{ID: 1, Address: "a"})
 	a := newTestApplier(t, &keptJournal{}, ApplierEvents{Failed: func(error) {}})

@@ -71,7 +71,8 @@ func wantOneAnswer(t *testing.T, outcome <-chan error, want error) {
 	}
 }
 
-// A call has copied its data and woken the taker, whether it was admitted at once or waits in the queue.
+// A call has copied its data and woken the taker, whether it was admitted at once or waits in the
+// queue.
 func TestEveryCallCopiesAndWakes(t *testing.T) {
 	eachEntrance(t, func(t *testing.T, data []byte, propose func(*Intake) <-chan error) {
 		for _, room := range []int{0, 1 << 20} {
@@ -94,7 +95,8 @@ func TestEveryCallCopiesAndWakes(t *testing.T) {
 	})
 }
 
-// A large call copies without the lock, so the intake may end meanwhile. Nobody would take its batch.
+// A large call copies without the lock, so the intake may end meanwhile. Nobody would take its
+// batch.
 func TestEndAnswersEveryCallOnce(t *testing.T) {
 	eachEntrance(t, func(t *testing.T, _ []byte, propose func(*Intake) <-chan error) {
 		for _, room := range []int{0, 1 << 20} {
@@ -168,7 +170,8 @@ func TestAdmissionChecksTheContext(t *testing.T) {
 	})
 }
 
-// Once a call has left the queue for the log, the end of its context must not claim that nothing happened.
+// Once a call has left the queue for the log, the end of its context must not claim that nothing
+// happened.
 func TestContextEndsAfterAWaitAndAdmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestMixedKindsShareBatches: calls are words of a letter and a number. The letter is p for a plain entry or s for one of a session,
-// in upper case if the call is asynchronous, and f for a forwarded plain one.
+// TestMixedKindsShareBatches: calls are words of a letter and a number. The letter is p for a plain
+// entry or s for one of a session, in upper case if the call is asynchronous, and f for a forwarded
+// plain one.
 func TestMixedKindsShareBatches(t *testing.T) {
 	for _, c := range []struct{ name, calls, want string }{
 		{"blocking calls", "p1 s2 p3 s4 p5 s6", "p1 p3 p5 | s2 s4 s6"},
@@ -38,7 +39,8 @@ func TestMixedKindsShareBatches(t *testing.T) {
 	}
 }
 
-// submitWord makes a call of [TestMixedKindsShareBatches], which must be answered with its own word.
+// submitWord makes a call of [TestMixedKindsShareBatches], which must be answered with its own
+// word.
 func submitWord(t *testing.T, in *Intake, word string) {
 	p := &Proposal{Data: []byte(word), Unordered: word[0] == 'f'}
 	if word[0] == 's' || word[0] == 'S' {

@@ -19,8 +19,8 @@ func (h *restoreHook) Restore(io.Reader) error {
 	return nil
 }
 
-// TestImportThatIsReplacedCountsAsNothing: with the index of the import, a read at a lower one would
-// be answered from the wrong state.
+// TestImportThatIsReplacedCountsAsNothing: with the index of the import, a read at a lower one
+// would be answered from the wrong state.
 func TestImportThatIsReplacedCountsAsNothing(t *testing.T) {
 	t.Parallel()
 	fail := func(err error) {

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// TestLargeEntriesAreCopiedApart: while a large entry is copied, other entries can be taken, and the large one counts
-// as waiting. If the intake is closed meanwhile, its caller gets the error, because nobody takes batches any more.
+// TestLargeEntriesAreCopiedApart: while a large entry is copied, other entries can be taken, and
+// the large one counts as waiting. If the intake is closed meanwhile, its caller gets the error,
+// because nobody takes batches any more.
 func TestLargeEntriesAreCopiedApart(t *testing.T) {
 	in, err := NewIntake(IntakeConfig{BytesMax: 1 << 20})
 	if err != nil {

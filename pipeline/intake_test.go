@@ -173,7 +173,8 @@ func TestFullIntakeBlocksOrIsBusy(t *testing.T) {
 	})
 }
 
-// A flood fills only its part of a limit that intakes share, and batches that were not taken still count.
+// A flood fills only its part of a limit that intakes share, and batches that were not taken still
+// count.
 func TestIntakesShareALimit(t *testing.T) {
 	const limit, entry = 1 << 20, 1000 + EntryOverhead
 	shared := share.NewLimit(limit)
@@ -332,7 +333,8 @@ func TestIntakeConfigNamesTheBadField(t *testing.T) {
 	}
 }
 
-// TestNoAllocationPerEntry: from the call to its answer, only the frame's buffer and the batch are allocated.
+// TestNoAllocationPerEntry: from the call to its answer, only the frame's buffer and the batch are
+// allocated.
 func TestNoAllocationPerEntry(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector makes sync.Pool allocate")
@@ -404,8 +406,8 @@ func TestContextThatHadEndedProposesNothing(t *testing.T) {
 	}
 }
 
-// TestAnswerAtTheEndOfItsContextCounts: if the answer and the end of the context arrive together, the caller gets the
-// answer.
+// TestAnswerAtTheEndOfItsContextCounts: if the answer and the end of the context arrive together,
+// the caller gets the answer.
 func TestAnswerAtTheEndOfItsContextCounts(t *testing.T) {
 	for range 100 { // select chooses at random
 		ctx, cancel := context.WithCancel(t.Context())
@@ -420,8 +422,8 @@ func TestAnswerAtTheEndOfItsContextCounts(t *testing.T) {
 	}
 }
 
-// TestReadyWaitsForAsMuchAsIsAwaited: Ready gets no token until the awaited bytes are waiting. After the next Take
-// the first proposal causes one again.
+// TestReadyWaitsForAsMuchAsIsAwaited: Ready gets no token until the awaited bytes are waiting.
+// After the next Take the first proposal causes one again.
 func TestReadyWaitsForAsMuchAsIsAwaited(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	propose := func() (called bool) {

@@ -24,8 +24,8 @@ func diskApplier(t *testing.T, held codec.Index, failed func(error)) (*Applier, 
 	return a, sm
 }
 
-// TestOnDiskRebuildsItsSessions: entries that the state machine holds are not applied again, but their session
-// commands are known. A retry of one gets an AppliedError.
+// TestOnDiskRebuildsItsSessions: entries that the state machine holds are not applied again, but
+// their session commands are known. A retry of one gets an AppliedError.
 func TestOnDiskRebuildsItsSessions(t *testing.T) {
 	a, sm := diskApplier(t, 5, nil)
 	pushSession(t, a, 1, register(10))
@@ -151,7 +151,8 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 	}
 }
 
-// parts is a Collector that builds a state from lines. It refuses "no", fails at "bad", and completes a state at ".".
+// parts is a Collector that builds a state from lines. It refuses "no", fails at "bad", and
+// completes a state at ".".
 type parts struct{ lines []string }
 
 func (p *parts) Collect(e Entry) (Collected, error) {

@@ -22,7 +22,8 @@ func (d *database) Apply(entries []Entry, _ []Result) error {
 	return nil
 }
 
-// TestSlowStateMachineComesBackOften: a slow state machine gets fewer entries in one call than a fast one.
+// TestSlowStateMachineComesBackOften: a slow state machine gets fewer entries in one call than a
+// fast one.
 func TestSlowStateMachineComesBackOften(t *testing.T) {
 	for _, c := range []struct {
 		each           time.Duration
@@ -48,7 +49,8 @@ func TestSlowStateMachineComesBackOften(t *testing.T) {
 	}
 }
 
-// TestCallsGrowAgainAfterAStall: a state machine with a cost for each call, such as a sync, needs large ones to keep up.
+// TestCallsGrowAgainAfterAStall: a state machine with a cost for each call, such as a sync, needs
+// large ones to keep up.
 func TestCallsGrowAgainAfterAStall(t *testing.T) {
 	for _, perCall := range []time.Duration{5 * time.Millisecond, 80 * time.Millisecond, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -71,8 +73,8 @@ func manyEntries(n int) []string {
 	return entries
 }
 
-// TestCutEndsWithTheCallThatRuns: Cut doesn't interrupt the current call. Callers of later entries get an
-// UnknownError, and no failure is reported.
+// TestCutEndsWithTheCallThatRuns: Cut doesn't interrupt the current call. Callers of later entries
+// get an UnknownError, and no failure is reported.
 func TestCutEndsWithTheCallThatRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sm, failed := &database{each: time.Second}, error(nil)

@@ -39,12 +39,14 @@ func queueRestore(a *Applier, id codec.LogID) {
 	a.Restore(codec.LogBase{ID: id}, nil, open, func(error) {})
 }
 
-// eachAdvance calls test with appliers that have queued each kind of step between any small indexes.
+// eachAdvance calls test with appliers that have queued each kind of step between any small
+// indexes.
 func eachAdvance(t *testing.T, test func(kind string, a *Applier, to codec.Index)) {
 	leader := codec.LeaderID{Term: 1, Node: 1}
 	for from := codec.Index(1); from < 10; from++ {
 		for to := codec.Index(1); to < 18; to++ {
-			// The index of an imported state says nothing, and may be above that of its replacement.
+			// The index of an imported state says nothing, and may be above that of its
+			// replacement.
 			a := applierAt(t, codec.LogID{Index: from})
 			queueRestore(a, codec.LogID{Index: to})
 			test("import", a, to)

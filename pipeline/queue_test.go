@@ -52,7 +52,8 @@ func joinQueue(ctx context.Context, in *Intake, letter string, size int) <-chan 
 	return done
 }
 
-// TestCallsWaitInOrderOfArrival: neither a lack of room nor one of memory lets small calls pass a large one.
+// TestCallsWaitInOrderOfArrival: neither a lack of room nor one of memory lets small calls pass a
+// large one.
 func TestCallsWaitInOrderOfArrival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 100 << 10})
@@ -245,8 +246,8 @@ func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {
 	}
 }
 
-// TestLikelyHangUpsArePostponed: a blocking call that turns out to be patient is served, and only an
-// asynchronous one is refused.
+// TestLikelyHangUpsArePostponed: a blocking call that turns out to be patient is served, and only
+// an asynchronous one is refused.
 func TestLikelyHangUpsArePostponed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})

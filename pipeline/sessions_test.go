@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestSessionsAreWrittenWhileEntriesAreApplied: shared sessions are as of their capture, even if they are written
-// later.
+// TestSessionsAreWrittenWhileEntriesAreApplied: shared sessions are as of their capture, even if
+// they are written later.
 func TestSessionsAreWrittenWhileEntriesAreApplied(t *testing.T) {
 	a := newTestApplier(t, &keptJournal{}, ApplierEvents{})
 	defer a.Close()

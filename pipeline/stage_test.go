@@ -39,7 +39,8 @@ func (b *stageRecorder) always() IntakeConfig {
 	return IntakeConfig{Sampling: Sampling{Observe: b.observe, Interval: time.Nanosecond}}
 }
 
-// TestStagesFollowOneAnother: each stage begins where the one before it ended, for every way to propose.
+// TestStagesFollowOneAnother: each stage begins where the one before it ended, for every way to
+// propose.
 func TestStagesFollowOneAnother(t *testing.T) {
 	ways := map[string]func(*Intake, chan<- error){
 		"Propose": func(in *Intake, done chan<- error) {
@@ -78,7 +79,8 @@ func TestStagesFollowOneAnother(t *testing.T) {
 	}
 }
 
-// TestObservedProposals tell the stages to their own function, and to the sampler's if that has chosen them, too.
+// TestObservedProposals tell the stages to their own function, and to the sampler's if that has
+// chosen them, too.
 func TestObservedProposals(t *testing.T) {
 	var recorder, sampled stageRecorder
 	ways := map[string]func(*Intake, chan<- error){
@@ -213,7 +215,8 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	}
 }
 
-// TestBusyCallsAreNotFollowed: a refused call leaves no trace, nor does a later call that reuses it from the pool.
+// TestBusyCallsAreNotFollowed: a refused call leaves no trace, nor does a later call that reuses it
+// from the pool.
 func TestBusyCallsAreNotFollowed(t *testing.T) {
 	var recorder stageRecorder
 	cfg := recorder.always()
@@ -255,8 +258,8 @@ func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 	}
 }
 
-// TestSamplingKeepsToItsInterval: the sampled number of calls is right within a factor of two, at any rate, and after
-// the rate has changed.
+// TestSamplingKeepsToItsInterval: the sampled number of calls is right within a factor of two, at
+// any rate, and after the rate has changed.
 func TestSamplingKeepsToItsInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSampler(Sampling{Observe: func(StageTime) {}, Interval: time.Millisecond})
@@ -287,7 +290,8 @@ func TestSamplingKeepsToItsInterval(t *testing.T) {
 	})
 }
 
-// TestSamplingFavoursNoTime: the few calls that arrive during a stall are traced no more often than others.
+// TestSamplingFavoursNoTime: the few calls that arrive during a stall are traced no more often than
+// others.
 func TestSamplingFavoursNoTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSampler(Sampling{Observe: func(StageTime) {}, Interval: time.Millisecond})

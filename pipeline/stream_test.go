@@ -154,8 +154,8 @@ func TestAnswersAfterResetAreDropped(t *testing.T) {
 	}
 }
 
-// TestFrameForWitnessIsItsHeader: the frame for a witness is made from its description, even if the log no longer has
-// it in memory. It keeps its place behind a frame that must be read.
+// TestFrameForWitnessIsItsHeader: the frame for a witness is made from its description, even if the
+// log no longer has it in memory. It keeps its place behind a frame that must be read.
 func TestFrameForWitnessIsItsHeader(t *testing.T) {
 	h := newStreamHarness(t)
 	header := h.log.cold[2].Meta()
@@ -179,8 +179,8 @@ func TestFrameForWitnessIsItsHeader(t *testing.T) {
 	}
 }
 
-// TestFramePurgedWhileItWaits: packets behind a frame that is being read may lose their own frames to a purge. That
-// ends the stream without an error.
+// TestFramePurgedWhileItWaits: packets behind a frame that is being read may lose their own frames
+// to a purge. That ends the stream without an error.
 func TestFramePurgedWhileItWaits(t *testing.T) {
 	h := newStreamHarness(t)
 	h.send(2, 1)
@@ -221,8 +221,8 @@ func TestDataBehindAColdFrameIsCounted(t *testing.T) {
 	}
 }
 
-// TestNewestFrameIsNotLookedFor: the frame just written goes to all followers without a lookup in the log. Another
-// frame at its index needs one.
+// TestNewestFrameIsNotLookedFor: the frame just written goes to all followers without a lookup in
+// the log. Another frame at its index needs one.
 func TestNewestFrameIsNotLookedFor(t *testing.T) {
 	h := newStreamHarness(t)
 	h.stage.Wrote(h.log.cold[2])

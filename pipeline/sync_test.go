@@ -59,8 +59,8 @@ func beginSync(t *testing.T, startErr error) (*syncing, error) {
 	return s, <-started
 }
 
-// TestStateAheadOfItsSync: entries are applied during a sync and become durable with it. A restart from the capture
-// applies none of their commands again.
+// TestStateAheadOfItsSync: entries are applied during a sync and become durable with it. A restart
+// from the capture applies none of their commands again.
 func TestStateAheadOfItsSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := beginSync(t, nil)
@@ -115,7 +115,8 @@ func TestFailedBackgroundSyncStopsTheNode(t *testing.T) {
 	}
 }
 
-// TestCallsWaitForBackgroundSync: the sync fails while each of them waits, so none may reach the state machine.
+// TestCallsWaitForBackgroundSync: the sync fails while each of them waits, so none may reach the
+// state machine.
 func TestCallsWaitForBackgroundSync(t *testing.T) {
 	empty := func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("")), nil }
 	for name, call := range map[string]func(*testing.T, *Applier){

@@ -49,7 +49,8 @@ func pushTime(t *testing.T, a *Applier, first codec.Index, millis uint64, tick b
 	a.Push(sealed(t, codec.EntrySession, first, entries...), nil)
 }
 
-// TestEntriesHaveTheTimeBeforeThem: that is the newest one in the log, also behind a snapshot and for a state machine that holds some entries.
+// TestEntriesHaveTheTimeBeforeThem: that is the newest one in the log, also behind a snapshot and
+// for a state machine that holds some entries.
 func TestEntriesHaveTheTimeBeforeThem(t *testing.T) {
 	sm := &timed{}
 	a := newTestApplier(t, sm, ApplierEvents{})

@@ -7,11 +7,12 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// aheadMax is the number of read-ahead runs per group, enough for the state machine and several lagging peers.
+// aheadMax is the number of read-ahead runs per group, enough for the state machine and several
+// lagging peers.
 const aheadMax = 8
 
-// readAhead caches frames that the reader read together with a requested one, so that small frames are not read one at a
-// time.
+// readAhead caches frames that the reader read together with a requested one, so that small frames
+// are not read one at a time.
 //
 // Owner: none; mu, because the reader adds frames while the group's loop takes them.
 type readAhead struct {
@@ -37,7 +38,8 @@ func (a *readAhead) put(epoch uint64, frames []codec.Frame) {
 	a.runs = append(a.runs, readAheadRun{epoch, frames[len(frames)-1].Meta().Last(), frames})
 }
 
-// take returns the frame that contains an entry, if cached. It drops the frames before it, since reads are sequential.
+// take returns the frame that contains an entry, if cached. It drops the frames before it, since
+// reads are sequential.
 func (a *readAhead) take(epoch uint64, i codec.Index) (codec.Frame, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// BenchmarkSubmitFlush writes frames of three sizes, with 1 and with 16 in flight. It also reports the number of frames per
-// sync.
+// BenchmarkSubmitFlush writes frames of three sizes, with 1 and with 16 in flight. It also reports
+// the number of frames per sync.
 func BenchmarkSubmitFlush(b *testing.B) {
 	for _, form := range []string{"tidwall", "direct", "memory"} {
 		for _, size := range []int{1 << 10, 16 << 10, 256 << 10} {
@@ -89,8 +89,9 @@ func BenchmarkColdRead(b *testing.B) {
 	}
 }
 
-// BenchmarkCommitLatency reports three percentiles of the commit latency: without space reclamation, with purges that free
-// whole segments, and with a lagging group whose frames, an eighth of the data, are moved again and again.
+// BenchmarkCommitLatency reports three percentiles of the commit latency: without space
+// reclamation, with purges that free whole segments, and with a lagging group whose frames, an
+// eighth of the data, are moved again and again.
 func BenchmarkCommitLatency(b *testing.B) {
 	for _, reclaim := range []string{"none", "purge", "lagging"} {
 		for _, size := range []int{1 << 10, 16 << 10} {

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// checkCatalog compares the writer's catalog with one that is rebuilt from the files, and with the groups' live records. No
-// writes may be pending.
+// checkCatalog compares the writer's catalog with one that is rebuilt from the files, and with the
+// groups' live records. No writes may be pending.
 func checkCatalog(w *world) error {
 	s, err := scanLog(w.mem.Crash(vfs.KeepAll()), w.cfg.Dir, w.log.fingerprint, nil)
 	if err != nil {
@@ -146,7 +146,8 @@ func countLive(c *catalog) error {
 	return nil
 }
 
-// A mark can be decoded again; changed data can't. The format is fixed, and a mark without removals has version 1.
+// A mark can be decoded again; changed data can't. The format is fixed, and a mark without removals
+// has version 1.
 func TestMarkRoundTrip(t *testing.T) {
 	t.Parallel()
 	const head = "cdab0000" + "04030201" + "4600000000000000" + "6300000000000000" + "02000000"
@@ -225,8 +226,8 @@ func readState(l *Log, g *Group, s *codec.LogState) (*groupState, error) {
 	return now, nil
 }
 
-// After reclamation, memberships can be out of order, because moved records follow newer ones. Purges must remove the older
-// ones, truncations the newer ones.
+// After reclamation, memberships can be out of order, because moved records follow newer ones.
+// Purges must remove the older ones, truncations the newer ones.
 func TestMovedMembershipsAreForgotten(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -57,7 +57,8 @@ func openGroup(t testing.TB, l nodeLog, id codec.GroupID, flushed func(uint64, e
 	return g, state
 }
 
-// form is an implementation of the log. open can be called repeatedly and finds the previous content, unless forgets is set.
+// form is an implementation of the log. open can be called repeatedly and finds the previous
+// content, unless forgets is set.
 type form struct {
 	name    string
 	forgets bool

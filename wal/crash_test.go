@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Cut the power before each operation of a log that is created, filled, closed and reopened. No acknowledged write is lost,
-// and the log can always be opened.
+// Cut the power before each operation of a log that is created, filled, closed and reopened. No
+// acknowledged write is lost, and the log can always be opened.
 func TestCrashAtEveryOperation(t *testing.T) {
 	t.Parallel()
 	for _, way := range ways {
@@ -113,8 +113,8 @@ func tearing(seed uint64) vfs.Crash {
 	return vfs.Crash{Seed: seed, KeepBlock: 0.7, TornBlock: 0.3, KeepName: 0.9, Garbage: 0.3}
 }
 
-// Make each operation fail in each way, in a new directory and in one that needs repair. The log stops and tells each group
-// once. After a restart no acknowledged write is missing.
+// Make each operation fail in each way, in a new directory and in one that needs repair. The log
+// stops and tells each group once. After a restart no acknowledged write is missing.
 func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
 	step := stride(71, 23, 1)
@@ -213,8 +213,9 @@ func faultHandled(t *testing.T, w *world, what string, err, cause error) {
 	}
 }
 
-// CleanClose means that nothing was lost since the vote was written, not only since the last start. Otherwise a leader could
-// resume although only other nodes have entries that it sent before an earlier crash.
+// CleanClose means that nothing was lost since the vote was written, not only since the last start.
+// Otherwise a leader could resume although only other nodes have entries that it sent before an
+// earlier crash.
 func TestCleanCloseAfterACrash(t *testing.T) {
 	t.Parallel()
 	w := newWorld()

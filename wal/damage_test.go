@@ -337,7 +337,8 @@ func TestDamageOldSegmentReappears(t *testing.T) {
 		if len(segments) < 3 {
 			t.Fatalf("%d segments", len(segments))
 		}
-		// The power failure lost the first record of a batch, so the rest of it, more than two segments, is discarded.
+		// The power failure lost the first record of a batch, so the rest of it, more than two
+		// segments, is discarded.
 		old := p.image(t)
 		b := bytes.Clone(old[segments[0]])
 		starts := recordStarts(t, b)
@@ -387,8 +388,8 @@ func openInto(d *driver, l nodeLog) codec.LogState {
 	return state
 }
 
-// An intact record that does not fit the state is corruption even at the end, because torn writes don't create intact
-// records.
+// An intact record that does not fit the state is corruption even at the end, because torn writes
+// don't create intact records.
 func TestDamageReplayNeverInfers(t *testing.T) {
 	t.Parallel()
 	frame := func(first codec.Index) func(*batch, *header) {
@@ -455,8 +456,9 @@ func TestDamageReplayNeverInfers(t *testing.T) {
 	}
 }
 
-// A record of this log has the right sequence number but comes from an earlier run, after a misplaced write or a lost one.
-// Only the chain of checksums detects this. It is corruption, except at the end.
+// A record of this log has the right sequence number but comes from an earlier run, after a
+// misplaced write or a lost one. Only the chain of checksums detects this. It is corruption, except
+// at the end.
 func TestDamageRecordOfEarlierRun(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

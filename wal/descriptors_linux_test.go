@@ -49,7 +49,8 @@ func lacking(t *testing.T, p place) (l *Log, d *driver, told uint64, free func()
 	return l, d, told, free
 }
 
-// takeDescriptors uses up all file descriptors of the process until free is called. No other test may run at the same time.
+// takeDescriptors uses up all file descriptors of the process until free is called. No other test
+// may run at the same time.
 func takeDescriptors(t *testing.T) (free func()) {
 	t.Helper()
 	t.Setenv("NO_TEST_BESIDE", "this one") // panics in a parallel test

@@ -13,14 +13,16 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// durableHint names a recently durable record and the first record of its segment. It is stored in the DURABLE file, which
-// lets Open notice that the newest segment was deleted or replaced by an older copy.
+// durableHint names a recently durable record and the first record of its segment. It is stored in
+// the DURABLE file, which lets Open notice that the newest segment was deleted or replaced by an
+// older copy.
 //
-// The file is only a hint. It is overwritten in place when a segment begins and when the log closes, and never synced, so it
-// costs the log nothing. After a power failure it may be older, which is still true, or damaged; Open ignores a damaged one.
+// The file is only a hint. It is overwritten in place when a segment begins and when the log
+// closes, and never synced, so it costs the log nothing. After a power failure it may be older,
+// which is still true, or damaged; Open ignores a damaged one.
 //
-// Layout, little endian: magic "MLRD", version (2), reserved zero (2), log (4), record (8), first record of its segment (8),
-// CRC32C of all before.
+// Layout, little endian: magic "MLRD", version (2), reserved zero (2), log (4), record (8), first
+// record of its segment (8), CRC32C of all before.
 type durableHint struct{ record, first uint64 }
 
 const (
@@ -77,7 +79,8 @@ func (c *catalog) newest() durableHint {
 	return durableHint{c.last, c.segmentOf(c.last).first}
 }
 
-// writeSealHint stores the last record that the seal proves durable. The seal's own batch is not proven.
+// writeSealHint stores the last record that the seal proves durable. The seal's own batch is not
+// proven.
 func (l *Log) writeSealHint() {
 	c, proven := l.catalog, l.writer.batch.first-1
 	if c.sealed && proven >= c.segments[0].first {

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A cleanly closed log detects that its newest segments are missing or incomplete, and names the file.
+// A cleanly closed log detects that its newest segments are missing or incomplete, and names the
+// file.
 func TestNewestSegmentIsMissed(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {
@@ -52,7 +53,8 @@ func TestNewestSegmentIsMissed(t *testing.T) {
 	})
 }
 
-// The hint also follows a log in which each batch fills a segment, so that the newest one is always empty.
+// The hint also follows a log in which each batch fills a segment, so that the newest one is always
+// empty.
 func TestHintFollowsBatchesThatFillSegments(t *testing.T) {
 	t.Parallel()
 	w := newWorldOf(1)

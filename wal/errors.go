@@ -2,13 +2,14 @@ package wal
 
 import "errors"
 
-// ErrPoisoned is wrapped by all errors that the log returns after a failed write or sync. The error also wraps the cause,
-// for example syscall.ENOSPC for a full disk. Writes that were not yet reported as durable may or may not have reached the
-// disk. Stop the node; reopening the directory repairs the log.
+// ErrPoisoned is wrapped by all errors that the log returns after a failed write or sync. The error
+// also wraps the cause, for example syscall.ENOSPC for a full disk. Writes that were not yet
+// reported as durable may or may not have reached the disk. Stop the node; reopening the directory
+// repairs the log.
 var ErrPoisoned = errors.New("log stopped after a failed write or sync")
 
-// ErrIdentity is wrapped by [Open] if the directory belongs to another node or cluster, or has another format version. Open
-// changes nothing in that case. Correct the configuration.
+// ErrIdentity is wrapped by [Open] if the directory belongs to another node or cluster, or has
+// another format version. Open changes nothing in that case. Correct the configuration.
 var ErrIdentity = errors.New("data directory mismatch")
 
 // ErrNoLog is wrapped by [Open] if the directory has an identity, but its subdirectory "wal" has no
@@ -19,12 +20,12 @@ var ErrNoLog = errors.New("log is missing")
 // ErrClosed is wrapped by calls after Close, and by reads that Close interrupts.
 var ErrClosed = errors.New("log is closed")
 
-// ErrNotHeld is wrapped by [Group.ReadFrame] if the group's log does not contain the index: it was never written, or was
-// purged or truncated.
+// ErrNotHeld is wrapped by [Group.ReadFrame] if the group's log does not contain the index: it was
+// never written, or was purged or truncated.
 var ErrNotHeld = errors.New("index is not in the log")
 
-// ErrStale is wrapped by [Group.ReadFrame] if the group's log changed during the read. Read again if the entry is still
-// needed.
+// ErrStale is wrapped by [Group.ReadFrame] if the group's log changed during the read. Read again
+// if the entry is still needed.
 var ErrStale = errors.New("log changed during the read")
 
 // ErrGroupOpen is wrapped by [Log.Group] if the group is already open. Close the group before

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// Append two entries to the log of one group, wait until they are durable, and read them back after reopening the log.
+// Append two entries to the log of one group, wait until they are durable, and read them back after
+// reopening the log.
 func Example() {
 	dir, err := os.MkdirTemp("", "wal")
 	if err != nil {

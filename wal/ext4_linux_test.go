@@ -65,8 +65,8 @@ func (w *noiseWriter) write(t *testing.T, count, size int) error {
 	return w.wait(w.seq)
 }
 
-// A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when the
-// power of a disk with a volatile cache fails.
+// A busy log, which syncs through io_uring where there is one, keeps its acknowledged writes when
+// the power of a disk with a volatile cache fails.
 func TestExt4PowerCutOfABusyLog(t *testing.T) { powerCutOfABusyLog(t, loopdisk.Make, 96<<20) }
 
 func TestXFSPowerCutOfABusyLog(t *testing.T) {
@@ -162,8 +162,9 @@ func powerCutOfABusyLog(t *testing.T, format loopdisk.Format, bytes int64) {
 	t.Logf("%d power cuts", cuts)
 }
 
-// The control run: without syncs, the same cuts must lose acknowledged writes. The writes are direct
-// and stay within one preallocated segment, so they reach the device, and only its cache can lose them.
+// The control run: without syncs, the same cuts must lose acknowledged writes. The writes are
+// direct and stay within one preallocated segment, so they reach the device, and only its cache can
+// lose them.
 func TestControlPowerCutOfABusyLogWithoutSyncs(t *testing.T) {
 	disk := newBusyDisk(t, loopdisk.Make, 96<<20, way{BackendDirect, WritesDirect})
 	disk.cfg.SegmentBytes, disk.cfg.Node = 8<<20, 1
@@ -210,9 +211,10 @@ func TestPowerCutAfterAnOverwrite(t *testing.T) {
 	}
 }
 
-// The pool of a thin volume is full for a moment, so that a sync fails. The log stops although it could
-// free space, and is opened again with the failed pages still in the cache. All that it acknowledges
-// survives a reboot. Newer kernels than Linux 6.12 forgive more here; see .ci/on-kernel.
+// The pool of a thin volume is full for a moment, so that a sync fails. The log stops although it
+// could free space, and is opened again with the failed pages still in the cache. All that it
+// acknowledges survives a reboot. Newer kernels than Linux 6.12 forgive more here; see
+// .ci/on-kernel.
 func TestFailedSyncOnAThinVolume(t *testing.T) {
 	t.Run("copied", func(t *testing.T) { failSyncOnAThinVolume(t, Open) })
 	t.Run("in place", func(t *testing.T) {
@@ -231,7 +233,8 @@ func failSyncOnAThinVolume(t *testing.T, open func(Config) (*Log, error)) {
 			cfg := testConfig(filepath.Join(disk.Dir, "node"))
 			cfg.SegmentBytes = 1 << 20
 			way.set(&cfg)
-			// run opens the log and lets work write to it. It returns the number of entries that the log had.
+			// run opens the log and lets work write to it. It returns the number of entries that
+			// the log had.
 			run := func(work func(*Log, *noiseWriter)) codec.Index {
 				l, err := open(cfg)
 				if err != nil {
@@ -245,7 +248,8 @@ func failSyncOnAThinVolume(t *testing.T, open func(Config) (*Log, error)) {
 			}
 			var acknowledged codec.Index
 			run(func(l *Log, w *noiseWriter) {
-				// A direct write meets the full pool before any sync, and may be repeated once there is room.
+				// A direct write meets the full pool before any sync, and may be repeated once
+				// there is room.
 				l.OnFullDisk(func() bool { return way.writes != WritesDirect && pool.Free() })
 				pool.Fill(t)
 				for w.write(t, 1, 200_000) == nil {
@@ -275,8 +279,8 @@ func failSyncOnAThinVolume(t *testing.T, open func(Config) (*Log, error)) {
 	}
 }
 
-// On XFS, a segment that shares its blocks with a copy needs room to be overwritten. A full disk then
-// refuses the request that both writes and syncs, and the log must free space and go on.
+// On XFS, a segment that shares its blocks with a copy needs room to be overwritten. A full disk
+// then refuses the request that both writes and syncs, and the log must free space and go on.
 func TestXFSFullBeforeADirectWrite(t *testing.T) {
 	disk := disktest.NewXFS(t, testenv.DiskDir(t), "disk", 320<<20)
 	cfg := testConfig(filepath.Join(disk.Dir, "node"))
@@ -346,7 +350,8 @@ func TestNoDirectWritesOnTmpfs(t *testing.T) {
 	}
 }
 
-// When another program fills a large disk at once, a log with tidwall/wal still asks for room before a write fails.
+// When another program fills a large disk at once, a log with tidwall/wal still asks for room
+// before a write fails.
 func TestExt4FilledAtOnce(t *testing.T) {
 	disk := disktest.New(t, testenv.DiskDir(t), "disk", 1500<<20)
 	cfg := testConfig(filepath.Join(disk.Dir, "node"))

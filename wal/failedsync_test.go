@@ -14,7 +14,8 @@ import (
 )
 
 // Each sync fails in turn, and the system marks the data as written although it was not. The log
-// acknowledges nothing. After a restart the cache still has the data, and the log must not build on it.
+// acknowledges nothing. After a restart the cache still has the data, and the log must not build on
+// it.
 func TestFailedSyncIsNeverTrusted(t *testing.T) {
 	t.Parallel()
 	step := testenv.Pick(len(ways), 1) // by default, the ways take turns
@@ -61,7 +62,8 @@ func failSync(t *testing.T, way way, n int, effect vfs.Effect) (reached bool) {
 	return true
 }
 
-// restartsWhole restarts the process, writes, and checks that all acknowledged writes survive a reboot.
+// restartsWhole restarts the process, writes, and checks that all acknowledged writes survive a
+// reboot.
 func (w *world) restartsWhole() error {
 	w.mem.Kill()
 	if err := w.short(); err != nil {
@@ -70,7 +72,8 @@ func (w *world) restartsWhole() error {
 	return errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfs.LoseAll())))
 }
 
-// roomyWorld returns an open log whose segment has room for many batches, and counts how often it asks for space.
+// roomyWorld returns an open log whose segment has room for many batches, and counts how often it
+// asks for space.
 func roomyWorld(t *testing.T, way way) (w *world, asked *int) {
 	t.Helper()
 	w, asked = newWorldOf(1), new(int)
@@ -87,7 +90,8 @@ func roomyWorld(t *testing.T, way way) (w *world, asked *int) {
 	return w, asked
 }
 
-// A thin volume or NFS takes every write, and reports at the sync that it had no room. Freeing space does not bring the data back.
+// A thin volume or NFS takes every write, and reports at the sync that it had no room. Freeing
+// space does not bring the data back.
 func TestFullDiskAtTheSyncStopsTheLog(t *testing.T) {
 	t.Parallel()
 	for _, way := range ways {
@@ -107,7 +111,8 @@ func TestFullDiskAtTheSyncStopsTheLog(t *testing.T) {
 	}
 }
 
-// A disk that refuses a write has lost nothing, whether the write is a step of its own or a part of the sync.
+// A disk that refuses a write has lost nothing, whether the write is a step of its own or a part of
+// the sync.
 func TestFullDiskBeforeTheSyncDoesNotStopTheLog(t *testing.T) {
 	t.Parallel()
 	for _, way := range []way{{BackendDirect, WritesBuffered}, {BackendDirect, WritesDirect}} {
@@ -126,7 +131,8 @@ func TestFullDiskBeforeTheSyncDoesNotStopTheLog(t *testing.T) {
 	}
 }
 
-// The reclaimer frees space to write its mark again, but never to repeat the sync of the mark's directory.
+// The reclaimer frees space to write its mark again, but never to repeat the sync of the mark's
+// directory.
 func TestFullDiskAtTheDirectorySyncStopsTheLog(t *testing.T) {
 	t.Parallel()
 	w, asked := roomyWorld(t, ways[0])
@@ -164,7 +170,8 @@ func afterFailedSync(t *testing.T, way way) *world {
 	return w
 }
 
-// The start after a failed sync is interrupted at each step, by a power cut or by a kill and another start.
+// The start after a failed sync is interrupted at each step, by a power cut or by a kill and
+// another start.
 func TestRecoveryFromAFailedSyncIsInterrupted(t *testing.T) {
 	t.Parallel()
 	copying := func() bool { return within("(*scan).replaceTail") }
@@ -220,7 +227,8 @@ func TestFullDiskOpensWithoutDirectIO(t *testing.T) {
 	}
 }
 
-// A disk destroys the page that it is writing, with many acknowledged batches in it. The log can't prevent that, but must warn.
+// A disk destroys the page that it is writing, with many acknowledged batches in it. The log can't
+// prevent that, but must warn.
 func TestDestroyedLastPageIsAWarning(t *testing.T) {
 	t.Parallel()
 	for _, garbage := range []float64{0, 1} {
@@ -254,8 +262,9 @@ func TestDestroyedLastPageIsAWarning(t *testing.T) {
 	}
 }
 
-// A failed sync leaves records only in the cache, which may lose them at any time. Open makes durable
-// what it has verified, also if the disk is too full to write anything that it already holds.
+// A failed sync leaves records only in the cache, which may lose them at any time. Open makes
+// durable what it has verified, also if the disk is too full to write anything that it already
+// holds.
 func TestOpenKeepsWhatItHasReadFromTheCache(t *testing.T) {
 	t.Parallel()
 	for _, free := range []int64{0, 1} { // unknown, and nearly none

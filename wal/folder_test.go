@@ -29,7 +29,8 @@ func (h *heldFolder) SyncDir(name string) error {
 	return h.FS.SyncDir(name)
 }
 
-// The batch that fills a segment does not wait for the name of the next one, and the batch after it does.
+// The batch that fills a segment does not wait for the name of the next one, and the batch after it
+// does.
 func TestOnlyTheNextBatchWaitsForTheDirectory(t *testing.T) {
 	for _, result := range []error{nil, syscall.EIO} {
 		synctest.Test(t, func(t *testing.T) {

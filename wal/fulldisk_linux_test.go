@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// mounted creates a small file system on a loop device and unmounts it after the test. It skips the test if that is not
-// possible.
+// mounted creates a small file system on a loop device and unmounts it after the test. It skips the
+// test if that is not possible.
 func mounted(t *testing.T, megabytes int64, make []string, options string) (dir string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -78,8 +78,8 @@ func fillUp(t *testing.T, dir string, leave int) {
 	syscall.Sync()
 }
 
-// A log that filled its disk can be opened again any number of times, also on file systems that compress zeros or never
-// write in place.
+// A log that filled its disk can be opened again any number of times, also on file systems that
+// compress zeros or never write in place.
 func TestLogOnAFullDiskOfEachKind(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -146,8 +146,8 @@ func TestLogOnAFullDiskOfEachKind(t *testing.T) {
 	}
 }
 
-// After a crash nothing proves the newest records durable, and other files have filled the disk. The log opens even if the
-// file system has no room to rewrite these records.
+// After a crash nothing proves the newest records durable, and other files have filled the disk.
+// The log opens even if the file system has no room to rewrite these records.
 func TestLogOpensWhereOthersFilledTheDisk(t *testing.T) {
 	const frames, size = 40, 100_000
 	leader := codec.LeaderID{Term: 1, Node: 7}

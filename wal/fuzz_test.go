@@ -67,8 +67,8 @@ func FuzzMark(f *testing.F) {
 	})
 }
 
-// FuzzOpenDamaged overwrites, cuts or appends data. The log then has a prefix of its entries, or Open fails without changing
-// the files.
+// FuzzOpenDamaged overwrites, cuts or appends data. The log then has a prefix of its entries, or
+// Open fails without changing the files.
 func FuzzOpenDamaged(f *testing.F) {
 	f.Add(uint16(40), uint16(0xFFFF), []byte{1})
 	f.Add(uint16(300), uint16(300), []byte{})
@@ -140,7 +140,8 @@ func damageable(t testing.TB) (*vfs.Mem, Config, []codec.Entry) {
 	return mem.Crash(vfs.KeepAll()), cfg, p.now().entries
 }
 
-// FuzzOperations compares sequences of writes, truncations, votes, reads, crashes and clean closes with a model.
+// FuzzOperations compares sequences of writes, truncations, votes, reads, crashes and clean closes
+// with a model.
 func FuzzOperations(f *testing.F) {
 	f.Add([]byte{0, 3, 0, 200, 9, 0, 1, 2, 9, 0, 4, 9, 10, 1, 0, 1, 9, 0, 11, 0})
 	f.Add([]byte{0, 255, 0, 255, 0, 255, 0, 255, 9, 0, 2, 7, 8, 3, 12, 3, 3, 0, 11, 0, 0, 9, 9, 0, 13, 77})

@@ -43,9 +43,10 @@ func bareWrite(t *testing.T, l *tidwall.Log, from, to uint64, size int) {
 	}
 }
 
-// These tests demonstrate weaknesses of tidwall/wal that this package works around. If one fails, tidwall/wal has fixed the
-// weakness, and the workaround may be unnecessary. Other tests cover the workarounds: TestDamageEveryBitFlipped,
-// TestDamageLastRecordCutAtEveryByte, TestDamageTailOfZerosOrNoise, TestDamageMiddleSegment and TestSecondProcessIsRefused.
+// These tests demonstrate weaknesses of tidwall/wal that this package works around. If one fails,
+// tidwall/wal has fixed the weakness, and the workaround may be unnecessary. Other tests cover the
+// workarounds: TestDamageEveryBitFlipped, TestDamageLastRecordCutAtEveryByte,
+// TestDamageTailOfZerosOrNoise, TestDamageMiddleSegment and TestSecondProcessIsRefused.
 func TestHazardsOfTidwall(t *testing.T) {
 	t.Parallel()
 	first := segmentName("", 1)
@@ -143,8 +144,8 @@ func TestHazardIndexesAreTheGroupsOwn(t *testing.T) {
 	})
 }
 
-// This package may only use the parts of tidwall/wal that append. Truncation there renames and deletes files without syncing
-// the directory, and rewrites segments. Read has data races.
+// This package may only use the parts of tidwall/wal that append. Truncation there renames and
+// deletes files without syncing the directory, and rewrites segments. Read has data races.
 func TestHazardOnlyAppendsOfTidwallAreUsed(t *testing.T) {
 	t.Parallel()
 	allowed := []string{"Open", "Options", "Binary", "Log", "Batch", // of the package
@@ -191,8 +192,9 @@ func TestHazardOnlyAppendsOfTidwallAreUsed(t *testing.T) {
 	}
 }
 
-// A directory has the name of the next segment, so the segment can't be created. The log acknowledges nothing of that batch.
-// Once the directory is removed, all acknowledged writes are there.
+// A directory has the name of the next segment, so the segment can't be created. The log
+// acknowledges nothing of that batch. Once the directory is removed, all acknowledged writes are
+// there.
 func TestHazardRollFails(t *testing.T) {
 	t.Parallel()
 	p := places(t)[0]
@@ -228,7 +230,8 @@ func TestHazardRollFails(t *testing.T) {
 		t.Fatalf("idle group was notified %v", err)
 	}
 	d.g.Submit(&codec.LogWrite{Seq: d.seq + 1}) // has no effect any more
-	// Reading entries that were submitted afterwards returns the cause, because the group may not have learned of it yet.
+	// Reading entries that were submitted afterwards returns the cause, because the group may not
+	// have learned of it yet.
 	for index, want := range map[codec.Index]error{codec.Index(len(d.entries)) + 1: ErrPoisoned, 0: ErrNotHeld} {
 		d.g.ReadFrame(index, func(_ codec.Frame, e error) { err = e })
 		if !errors.Is(err, want) {
@@ -350,7 +353,8 @@ func scrub(t *testing.T, b []byte) []byte {
 	return b
 }
 
-// TestHazardFilesOfOthersStay: the folder of the segments may be a volume on which an operator keeps files.
+// TestHazardFilesOfOthersStay: the folder of the segments may be a volume on which an operator
+// keeps files.
 func TestHazardFilesOfOthersStay(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/internal/blocks"
 )
 
-// frameRef describes a stored frame and its location. If the log was truncated within the frame, meta.Count is lower than in
-// the record.
+// frameRef describes a stored frame and its location. If the log was truncated within the frame,
+// meta.Count is lower than in the record.
 type frameRef struct {
 	meta codec.FrameMeta
 	at   location
@@ -16,8 +16,8 @@ type frameRef struct {
 	cut  bool   // truncated, and meta.Size is still that of the whole frame
 }
 
-// indexed is the compact form of frameRef in an index: 32 bytes, and 6 to 10 once packed. The number of entries and their
-// leader follow from the next frame and the leader runs.
+// indexed is the compact form of frameRef in an index: 32 bytes, and 6 to 10 once packed. The
+// number of entries and their leader follow from the next frame and the leader runs.
 type indexed struct {
 	first codec.Index
 	at    location
@@ -105,8 +105,8 @@ func (x *index) append(ref frameRef) error {
 	return nil
 }
 
-// upTo returns the number of frames up to an entry. The error wraps [codec.ErrCorrupt] if the entry is not the last of a
-// frame.
+// upTo returns the number of frames up to an entry. The error wraps [codec.ErrCorrupt] if the entry
+// is not the last of a frame.
 func (x *index) upTo(to codec.LogID) (frames int, err error) {
 	position := x.find(to.Index)
 	if position < 0 {
@@ -144,7 +144,8 @@ func (x *index) truncate(to codec.Index) {
 	x.runs.Cut(x.runs.FindLast(func(r *leaderRun) bool { return r.first <= to }) + 1)
 }
 
-// part returns the part of a stored frame that ref describes, after checking that it is the right frame.
+// part returns the part of a stored frame that ref describes, after checking that it is the right
+// frame.
 func (ref *frameRef) part(f codec.Frame) (codec.Frame, error) {
 	m := f.Meta()
 	if m.Group != ref.meta.Group || m.Leader != ref.meta.Leader || m.First != ref.meta.First ||

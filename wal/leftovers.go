@@ -15,8 +15,8 @@ func (e refusedError) Unwrap() error { return e.error }
 
 func isRefused(err error) bool { return errors.As(err, new(refusedError)) }
 
-// deleteLeftovers tries again to delete the files that the system has refused to delete, and reports
-// whether any is gone now.
+// deleteLeftovers tries again to delete the files that the system has refused to delete, and
+// reports whether any is gone now.
 func (l *Log) deleteLeftovers() (freed bool) {
 	if !l.leftovers.Any() {
 		return false

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// holder plays a program that opens the file of the nth rename or deletion, and keeps it for a number of operations.
+// holder plays a program that opens the file of the nth rename or deletion, and keeps it for a
+// number of operations.
 type holder struct {
 	nth, operations int
 	held, current   string
@@ -42,8 +43,8 @@ func (h *holder) attach(w *world, each func(vfs.Op)) {
 	}
 }
 
-// Refuse each rename and deletion in turn, briefly or across restarts, and cut the power meanwhile. The log goes on, and no
-// kept file comes back as data.
+// Refuse each rename and deletion in turn, briefly or across restarts, and cut the power meanwhile.
+// The log goes on, and no kept file comes back as data.
 func TestRefusedHousekeeping(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
@@ -77,8 +78,8 @@ func TestRefusedHousekeeping(t *testing.T) {
 	}
 }
 
-// After a crash during a rename, a temporary name can belong to a file in use. If it can't be deleted, it must not be
-// written to.
+// After a crash during a rename, a temporary name can belong to a file in use. If it can't be
+// deleted, it must not be written to.
 func TestLeftoverNameIsNotReused(t *testing.T) {
 	t.Parallel()
 	w := newWorldOf(4)

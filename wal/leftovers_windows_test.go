@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// A backup holds all segments and spares. Reads and commits wait for housekeeping, so that must not wait for the backup.
+// A backup holds all segments and spares. Reads and commits wait for housekeeping, so that must not
+// wait for the backup.
 func TestHousekeepingDoesNotWaitForHeldFiles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// A closed log is copied with hard links, as cp -al does. The log then runs on and reuses its segments, and the copy stays as it was.
+// A closed log is copied with hard links, as cp -al does. The log then runs on and reuses its
+// segments, and the copy stays as it was.
 func TestHardLinkedCopyIsLeftAlone(t *testing.T) {
 	t.Parallel()
 	original := place{fs: vfs.OS{}, cfg: testConfig(filepath.Join(t.TempDir(), "node"))}

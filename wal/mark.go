@@ -13,20 +13,22 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// mark is the low-water mark of the log, stored in the RECLAIMED file: the last deleted record, and the state that the next
-// one builds on. It is written after all live records of the deleted segments were copied, and before the files are deleted.
-// A log that does not start with record 1 is valid only with its mark.
+// mark is the low-water mark of the log, stored in the RECLAIMED file: the last deleted record, and
+// the state that the next one builds on. It is written after all live records of the deleted
+// segments were copied, and before the files are deleted. A log that does not start with record 1
+// is valid only with its mark.
 //
-// The mark is not a record of the log, because Open needs it before the first record: it holds the bounds of each group, and
-// thereby the entries for which copies must follow. Its durable field keeps a copy whose original is gone from being cut off
-// as a torn write.
+// The mark is not a record of the log, because Open needs it before the first record: it holds the
+// bounds of each group, and thereby the entries for which copies must follow. Its durable field
+// keeps a copy whose original is gone from being cut off as a torn write.
 //
-// Layout, little endian: magic "MLRF", version (2), reserved zero (2), log (4), CRC of the last record (4), last (8),
-// durable (8), number of groups (4), for each group in ascending order: group (8), base (8), last (8) and whether it has a
-// vote (1); CRC32C of all before.
+// Layout, little endian: magic "MLRF", version (2), reserved zero (2), log (4), CRC of the last
+// record (4), last (8), durable (8), number of groups (4), for each group in ascending order: group
+// (8), base (8), last (8) and whether it has a vote (1); CRC32C of all before.
 //
-// Version 2 adds the last removal to each group: term (8), node (8), committed (1) and number of removals (4). It is written
-// only if a group was removed, so that versions which know only the first can read all other logs.
+// Version 2 adds the last removal to each group: term (8), node (8), committed (1) and number of
+// removals (4). It is written only if a group was removed, so that versions which know only the
+// first can read all other logs.
 type mark struct {
 	last    uint64 // last deleted record
 	crc     uint32 // of that record
@@ -38,8 +40,9 @@ type mark struct {
 type markGroup struct {
 	id codec.GroupID
 	bounds
-	// voted is set if a vote was durable when the mark was written. It is also set if the group was removed after the last
-	// deleted record, because copies of older votes may precede that removal.
+	// voted is set if a vote was durable when the mark was written. It is also set if the group was
+	// removed after the last deleted record, because copies of older votes may precede that
+	// removal.
 	voted bool
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Memory is a log without files, for nodes that keep their state in memory. Writes count as durable when Submit returns.
-// [Memory.Close] discards everything, [MemoryGroup.Close] nothing.
+// Memory is a log without files, for nodes that keep their state in memory. Writes count as durable
+// when Submit returns. [Memory.Close] discards everything, [MemoryGroup.Close] nothing.
 //
 // Owner: none; mu guards the peers and groups, which connections and loops access at any time.
 type Memory struct {
@@ -52,7 +52,8 @@ func (m *Memory) Peers() map[codec.NodeID]codec.Incarnation {
 	return maps.Clone(m.peers)
 }
 
-// RememberPeer records the incarnation of a peer and calls done before it returns. Errors: [ErrClosed].
+// RememberPeer records the incarnation of a peer and calls done before it returns. Errors:
+// [ErrClosed].
 func (m *Memory) RememberPeer(id codec.NodeID, incarnation codec.Incarnation, done func(error)) {
 	m.mu.Lock()
 	var err error
@@ -65,8 +66,9 @@ func (m *Memory) RememberPeer(id codec.NodeID, incarnation codec.Incarnation, do
 	done(err)
 }
 
-// Group opens the log of a group, which is empty unless the group was open before. Errors: [ErrGroupOpen], [ErrClosed], and
-// [codec.ErrCorrupt] if the log was truncated within a frame that does not decompress.
+// Group opens the log of a group, which is empty unless the group was open before. Errors:
+// [ErrGroupOpen], [ErrClosed], and [codec.ErrCorrupt] if the log was truncated within a frame that
+// does not decompress.
 func (m *Memory) Group(id codec.GroupID, flushed func(seq uint64, err error)) (*MemoryGroup, codec.LogState, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -112,7 +114,8 @@ func (s *memoryState) state() (codec.LogState, error) {
 	return state, nil
 }
 
-// Groups returns the groups of which the log contains anything, in ascending order. It includes the removed ones.
+// Groups returns the groups of which the log contains anything, in ascending order. It includes the
+// removed ones.
 func (m *Memory) Groups() []codec.GroupID {
 	return m.groupsWhere(func(s *memoryState) bool { return s.removed.Load() || s.written.Load() })
 }
@@ -165,7 +168,8 @@ type MemoryGroup struct {
 	*memoryState
 }
 
-// Submit applies a write and reports it as flushed before it returns. A write that does not fit the group's log panics.
+// Submit applies a write and reports it as flushed before it returns. A write that does not fit the
+// group's log panics.
 func (g *MemoryGroup) Submit(w *codec.LogWrite) {
 	meta := checkWrite(g.id, &g.held, g.lastSeq, w)
 	if w.Purge != nil {
@@ -215,8 +219,8 @@ func (g *MemoryGroup) Frame(i codec.Index) (codec.Frame, bool) {
 	return g.held.frame(i)
 }
 
-// ReadFrame calls done with the frame that contains an entry, or [ErrNotHeld], before it returns. After [MemoryGroup.Close]
-// the error is [ErrClosed].
+// ReadFrame calls done with the frame that contains an entry, or [ErrNotHeld], before it returns.
+// After [MemoryGroup.Close] the error is [ErrClosed].
 func (g *MemoryGroup) ReadFrame(i codec.Index, done func(codec.Frame, error)) {
 	f, ok := g.Frame(i)
 	if !ok {

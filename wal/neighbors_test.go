@@ -181,7 +181,8 @@ func TestReadCostDoesNotGrowWithGroups(t *testing.T) {
 			}
 			runtime.KeepAlive(kept)
 
-			// No system needs more requests than it would to read the whole log in pieces of 64 KiB.
+			// No system needs more requests than it would to read the whole log in pieces of 64
+			// KiB.
 			if most := l.Stats().BytesWritten/(64<<10) + 2; disk.requests == 0 || disk.requests > most {
 				t.Errorf("%s: %d requests to the disk, want 1 to %d", name, disk.requests, most)
 			}

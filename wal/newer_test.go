@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestHigherLevelIsNoCorruption: an operator who reads that a log is corrupt may delete intact files.
+// TestHigherLevelIsNoCorruption: an operator who reads that a log is corrupt may delete intact
+// files.
 func TestHigherLevelIsNoCorruption(t *testing.T) {
 	t.Parallel()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1})

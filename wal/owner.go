@@ -15,8 +15,9 @@ type Owner struct {
 	Incarnation codec.Incarnation // random ID of the directory
 }
 
-// ReadOwner returns the owner of a log directory, even while the log is open. It changes nothing. Errors: [fs.ErrNotExist]
-// if there is no log, [codec.ErrCorrupt], [codec.ErrVersion], and errors of the file system.
+// ReadOwner returns the owner of a log directory, even while the log is open. It changes nothing.
+// Errors: [fs.ErrNotExist] if there is no log, [codec.ErrCorrupt], [codec.ErrVersion], and errors
+// of the file system.
 func ReadOwner(fsys vfs.FS, dir string) (Owner, error) {
 	name := filepath.Join(dir, identityName)
 	b, err := vfs.ReadFile(fsys, name, nil)

@@ -5,10 +5,11 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// padding keeps zeros behind the last record of a segment that was not preallocated. Only one sync in many then has
-// to commit a new size of the file.
+// padding keeps zeros behind the last record of a segment that was not preallocated. Only one sync
+// in many then has to commit a new size of the file.
 //
-// Invariant: the zeros end at the segment's limit or before, so a full segment has none. One that ends earlier is cut.
+// Invariant: the zeros end at the segment's limit or before, so a full segment has none. One that
+// ends earlier is cut.
 type padding struct {
 	end     int  // of the zeros; there are none unless it lies behind the last record
 	written int  // size of the records at the last sync

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// With tidwall/wal, the newest segment seldom grows. The zeros that keep it from that are gone after Close.
+// With tidwall/wal, the newest segment seldom grows. The zeros that keep it from that are gone
+// after Close.
 func TestPaddingSparesGrowth(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// pages pads records to whole pages, for direct writes. The first page begins with records that are durable already.
-// Writing them again is safe, because a torn write leaves each byte old or new, and here both are the same. The page
-// cache does no different.
+// pages pads records to whole pages, for direct writes. The first page begins with records that are
+// durable already. Writing them again is safe, because a torn write leaves each byte old or new,
+// and here both are the same. The page cache does no different.
 //
 // Owner: the writer goroutine.
 type pages struct {

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Direct and buffered writes leave the same files, whichever byte of a page a batch ends on, also in recycled
-// segments and across restarts.
+// Direct and buffered writes leave the same files, whichever byte of a page a batch ends on, also
+// in recycled segments and across restarts.
 func TestDirectWritesLeaveTheSameFiles(t *testing.T) {
 	t.Parallel()
 	files := func(writes WriteMode) image {
@@ -101,7 +101,8 @@ func TestFullBatchesAllocateLittle(t *testing.T) {
 	}
 	defer mustClose(t, l)
 	g, _ := openGroup(t, l, 1, func(uint64, error) {})
-	// Under the race detector the pool drops buffers at random, so it may take many batches to see one reused.
+	// Under the race detector the pool drops buffers at random, so it may take many batches to see
+	// one reused.
 	const frameBytes, perBatch, batchesMin, batchesMax = 256 << 10, batchBytesMax / (256 << 10), 2, 40
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // collections empty the pool
 	least, batches := uint64(batchBytesMax), uint64(0)

@@ -89,8 +89,8 @@ func appendBase(dst []byte, g codec.GroupID, base *codec.LogBase) []byte {
 	return codec.AppendLogBase(binary.LittleEndian.AppendUint64(dst, uint64(g)), base)
 }
 
-// readBase decodes a payload written by appendBase. The result does not alias b. Errors wrap [codec.ErrVersion] or
-// [codec.ErrCorrupt].
+// readBase decodes a payload written by appendBase. The result does not alias b. Errors wrap
+// [codec.ErrVersion] or [codec.ErrCorrupt].
 func readBase(b []byte) (codec.GroupID, codec.LogBase, error) {
 	if len(b) < 8 {
 		return 0, codec.LogBase{}, fmt.Errorf("base of %d bytes, want at least 8: %w", len(b), codec.ErrCorrupt)

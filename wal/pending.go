@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// bounds are the limits of a group's log at some record: the entries after base up to last, all written since the group was
-// last removed.
+// bounds are the limits of a group's log at some record: the entries after base up to last, all
+// written since the group was last removed.
 type bounds struct {
 	base, last codec.Index
 	removed    codec.Removal // zero if the group was never removed

@@ -60,7 +60,8 @@ func (c *syncCounts) add(before, now Stats) {
 	ring.Add(now.RingSyncs - before.RingSyncs)
 }
 
-// place is a directory with a log and the backend that writes it. Tests of the format run in all places.
+// place is a directory with a log and the backend that writes it. Tests of the format run in all
+// places.
 type place struct {
 	name string
 	fs   vfs.FS
@@ -80,8 +81,9 @@ func (w way) String() string { return fmt.Sprintf("%s-%s", w.backend, w.writes) 
 
 func (w way) set(c *Config) { c.Backend, c.Writes = w.backend, w.writes }
 
-// places returns a place with real files and a simulated one for each way. The real files may be in memory, except
-// those that are written directly: on tmpfs, the log would fall back to buffered writes.
+// places returns a place with real files and a simulated one for each way. The real files may be in
+// memory, except those that are written directly: on tmpfs, the log would fall back to buffered
+// writes.
 func places(t testing.TB) []place { return placesBelow(t, testing.TB.TempDir) }
 
 // diskPlaces is like places, but has all real files on the disk.

@@ -23,11 +23,13 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// helperMain is the other process. "try BACKEND DIR" opens the log and exits with 0, or with 3 and the error if it is
-// locked. "write BACKEND DIR N SIZE" writes N frames one after the other and prints "acked N", or the error that stopped the
-// log; another argument disables new segments. "reclaim BACKEND DIR N SIZE" also purges all but the newest frames, while a
-// second group keeps its own. Both wait for the log's background work; for this, "reclaim" may write more than N frames.
-// "burst" is "write" with several frames at a time, whose syncs go through io_uring where there is one.
+// helperMain is the other process. "try BACKEND DIR" opens the log and exits with 0, or with 3 and
+// the error if it is locked. "write BACKEND DIR N SIZE" writes N frames one after the other and
+// prints "acked N", or the error that stopped the log; another argument disables new segments.
+// "reclaim BACKEND DIR N SIZE" also purges all but the newest frames, while a second group keeps
+// its own. Both wait for the log's background work; for this, "reclaim" may write more than N
+// frames. "burst" is "write" with several frames at a time, whose syncs go through io_uring where
+// there is one.
 func helperMain(args []string) int {
 	cfg := testConfig(args[2])
 	backend, writes, _ := strings.Cut(args[1], ",")
@@ -116,7 +118,8 @@ func helper(p place, do string, args ...string) *exec.Cmd {
 
 const noRingVariable = "MILLRACE_TEST_NO_RING"
 
-// withoutRing makes a helper use plain calls, as where io_uring is missing, since strace does not see into a ring.
+// withoutRing makes a helper use plain calls, as where io_uring is missing, since strace does not
+// see into a ring.
 func withoutRing(cmd *exec.Cmd) *exec.Cmd {
 	cmd.Env = append(os.Environ(), noRingVariable+"=1")
 	return cmd
@@ -316,7 +319,8 @@ func needStrace(t *testing.T) {
 	}
 }
 
-// The log syncs the newest segment before each acknowledgement, and the directory after each new segment, but nothing else.
+// The log syncs the newest segment before each acknowledgement, and the directory after each new
+// segment, but nothing else.
 func TestStraceSyncsBeforeEachAck(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
@@ -386,8 +390,8 @@ func straceSyncsBeforeEachAck(t *testing.T, p place) {
 	}
 }
 
-// Make one sync or write fail on a real disk, although later ones would succeed. The log stops and acknowledges nothing
-// more. After a restart no acknowledged write is missing.
+// Make one sync or write fail on a real disk, although later ones would succeed. The log stops and
+// acknowledges nothing more. After a restart no acknowledged write is missing.
 func TestStraceOneFaultPoisons(t *testing.T) {
 	t.Parallel()
 	needStrace(t)
@@ -433,8 +437,8 @@ func TestStraceOneFaultPoisons(t *testing.T) {
 	}
 }
 
-// Moved records are synced before the mark is written, the mark and its name before the first file is deleted, and the
-// directory after the last one. The oldest file goes first.
+// Moved records are synced before the mark is written, the mark and its name before the first file
+// is deleted, and the directory after the last one. The oldest file goes first.
 func TestStraceReclaimsInOrder(t *testing.T) {
 	t.Parallel()
 	needStrace(t)

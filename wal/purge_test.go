@@ -66,8 +66,8 @@ func TestContractPurge(t *testing.T) {
 	})
 }
 
-// Install a snapshot at index 10,001 into a log that ends at 50 or 20,000, with the same or other entries. The next entry is
-// 10,002.
+// Install a snapshot at index 10,001 into a log that ends at 50 or 20,000, with the same or other
+// entries. The next entry is 10,002.
 func TestContractJump(t *testing.T) {
 	t.Parallel()
 	eachForm(t, func(t *testing.T, f form) {
@@ -98,7 +98,8 @@ func TestContractJump(t *testing.T) {
 		d.append(8_000, 1)
 		d.append(8_000, 1)
 		d.leader.Term = 3
-		// A write with everything: vote, jump, truncation to the base, frame, purge of a part of that frame.
+		// A write with everything: vote, jump, truncation to the base, frame, purge of a part of
+		// that frame.
 		base := d.jump(id(2, 20_000))
 		d.submit(codec.LogWrite{HasVote: true, Vote: codec.Vote{Leader: d.leader}, Jump: base,
 			HasTruncate: true, Truncate: 20_000, Frame: d.frame(20_000, 3, 2000)})

@@ -73,7 +73,8 @@ func TestFourCatchUpReaders(t *testing.T) {
 	})
 }
 
-// manualLog returns a log without goroutines whose group has a frame of ten entries that is no longer in memory.
+// manualLog returns a log without goroutines whose group has a frame of ten entries that is no
+// longer in memory.
 func manualLog(t *testing.T) (*world, *promises) {
 	t.Helper()
 	w := newWorld()
@@ -93,7 +94,8 @@ func manualLog(t *testing.T) (*world, *promises) {
 	return w, p
 }
 
-// Frames that were read ahead before a truncation are not returned after it, even if the reader gets them later.
+// Frames that were read ahead before a truncation are not returned after it, even if the reader
+// gets them later.
 func TestReadAheadOvertakenByATruncation(t *testing.T) {
 	t.Parallel()
 	w, p := manualLog(t)
@@ -316,7 +318,8 @@ func TestConfigIsValidated(t *testing.T) {
 	}
 }
 
-// Opening the directory of another node, cluster or version fails. The error names both, and no file changes.
+// Opening the directory of another node, cluster or version fails. The error names both, and no
+// file changes.
 func TestForeignDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

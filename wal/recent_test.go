@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Groups that share the limit keep no more than that together, and a group that was busy makes room for others when it is trimmed.
+// Groups that share the limit keep no more than that together, and a group that was busy makes room
+// for others when it is trimmed.
 func TestGroupsShareRecentFrames(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10
@@ -47,7 +48,8 @@ func TestGroupsShareRecentFrames(t *testing.T) {
 	}
 }
 
-// Released frames leave memory, apart from a few. Frames that are still needed, or not durable, stay.
+// Released frames leave memory, apart from a few. Frames that are still needed, or not durable,
+// stay.
 func TestReleasedFramesLeaveMemory(t *testing.T) {
 	t.Parallel()
 	const limit, size = 1 << 20, 4096

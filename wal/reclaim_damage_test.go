@@ -13,8 +13,9 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// reclaimed writes and closes a log with two groups. Its first segments were reclaimed and the records of group 2 moved. It
-// returns the expected content, all segments that ever existed, and all versions of the mark.
+// reclaimed writes and closes a log with two groups. Its first segments were reclaimed and the
+// records of group 2 moved. It returns the expected content, all segments that ever existed, and
+// all versions of the mark.
 func reclaimed(t *testing.T, p place) (model []*driver, segments image, marks [][]byte) {
 	t.Helper()
 	l := p.mustOpen(t)
@@ -105,7 +106,8 @@ func holds(t *testing.T, p place, model []*driver, clean bool) {
 	mustClose(t, l)
 }
 
-// A log that does not start with the first record needs exactly its latest mark. Errors name the file and the offset.
+// A log that does not start with the first record needs exactly its latest mark. Errors name the
+// file and the offset.
 func TestDamageOfTheFront(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {
@@ -146,8 +148,8 @@ func TestDamageOfTheFront(t *testing.T) {
 	})
 }
 
-// Records that the mark declares durable are never cut off as torn. If they are missing, the log is corrupt, even without
-// any other evidence.
+// Records that the mark declares durable are never cut off as torn. If they are missing, the log is
+// corrupt, even without any other evidence.
 func TestDamageBelowTheMark(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {
@@ -194,7 +196,8 @@ func TestDamageBelowTheMark(t *testing.T) {
 	})
 }
 
-// Reclaimed segments reappear, completely or in part. Open deletes them again. It rejects a segment of another log.
+// Reclaimed segments reappear, completely or in part. Open deletes them again. It rejects a segment
+// of another log.
 func TestDamageReclaimedSegmentReappears(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// fill returns the data size with which a frame of one entry ends the given number of bytes before the segment is full.
+// fill returns the data size with which a frame of one entry ends the given number of bytes before
+// the segment is full.
 func (w *world) fill(p *promises, before int) int {
 	size := int(w.log.catalog.tail().bytes)
 	for n := 1; ; n++ {
@@ -24,8 +25,8 @@ func (w *world) fill(p *promises, before int) int {
 	}
 }
 
-// The only segment with records is dead, and the next one empty. It must stay until the next one has a record, because
-// tidwall/wal can't open a log of one empty file.
+// The only segment with records is dead, and the next one empty. It must stay until the next one
+// has a record, because tidwall/wal can't open a log of one empty file.
 func TestReclaimKeepsTheLastRecord(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -61,8 +62,8 @@ func TestReclaimKeepsTheLastRecord(t *testing.T) {
 	}
 }
 
-// A segment is exactly full, and a power failure loses the only record of the next one. The first segment then gets another
-// record, which the mark must include.
+// A segment is exactly full, and a power failure loses the only record of the next one. The first
+// segment then gets another record, which the mark must include.
 func TestReclaimOfASegmentThatWasContinued(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
@@ -180,7 +181,8 @@ func crowd(t *testing.T) *world {
 	return w
 }
 
-// A read error that does not come from the disk is logged once and harms nothing. The next batches try again.
+// A read error that does not come from the disk is logged once and harms nothing. The next batches
+// try again.
 func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	t.Parallel()
 	w := crowd(t)
@@ -213,7 +215,8 @@ func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	}
 }
 
-// A damaged live frame stops a log that has nobody to ask for a purge: it can't be moved, and Open would fail.
+// A damaged live frame stops a log that has nobody to ask for a purge: it can't be moved, and Open
+// would fail.
 func TestReclaimMeetsDamage(t *testing.T) {
 	t.Parallel()
 	for what, harm := range map[string]func(mem *vfs.Mem, name string) error{
@@ -248,7 +251,8 @@ func TestReclaimMeetsDamage(t *testing.T) {
 	}
 }
 
-// A simulated log can have segments of one record, and move live records as soon as there is a dead one.
+// A simulated log can have segments of one record, and move live records as soon as there is a dead
+// one.
 func TestReclaimOfTinyFiles(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()

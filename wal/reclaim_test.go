@@ -13,8 +13,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// busy runs a script with reclamation: groups 0 and 1 write and purge, group 2 lags behind, and group 3, which is only
-// opened in the first run, has a vote, a base, a membership, and frames, one of them truncated.
+// busy runs a script with reclamation: groups 0 and 1 write and purge, group 2 lags behind, and
+// group 3, which is only opened in the first run, has a vote, a base, a membership, and frames, one
+// of them truncated.
 func (w *world) busy(rounds int) error {
 	for life := range 3 {
 		w.idle = map[codec.GroupID]bool{3: life > 0}
@@ -100,8 +101,8 @@ func (p *promises) member() {
 	p.submit(codec.LogWrite{Frame: f, Commit: i - 1})
 }
 
-// Cut the power before each operation of three runs with constant reclamation. No acknowledged write is lost, reclaimed
-// space stays free, and the log can always be opened.
+// Cut the power before each operation of three runs with constant reclamation. No acknowledged
+// write is lost, reclaimed space stays free, and the log can always be opened.
 func TestCrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	seeds, step := testenv.Pick[uint64](3, 10), stride(3, 1, 1)
@@ -165,8 +166,8 @@ func movedKinds(t *testing.T, w *world) int {
 	return len(kinds)
 }
 
-// Cut the power in the run after a crash. It completes the interrupted reclamation, and its repair finds files that are
-// missing or have reappeared.
+// Cut the power in the run after a crash. It completes the interrupted reclamation, and its repair
+// finds files that are missing or have reappeared.
 func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	step := testenv.Pick(307, 11)
@@ -204,8 +205,8 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	t.Logf("%d power cuts, %d files that were reclaimed came back", cuts, swept)
 }
 
-// lifeAfter cuts the power at each operation of a short run. It returns the number of cuts, and of files that repairs
-// deleted.
+// lifeAfter cuts the power at each operation of a short run. It returns the number of cuts, and of
+// files that repairs deleted.
 func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 	t.Helper()
 	opening, op := true, 0
@@ -244,8 +245,8 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 	return cuts, swept
 }
 
-// Make each operation fail during reclamation. The log stops, except after read errors, and a restart finds all acknowledged
-// writes.
+// Make each operation fail during reclamation. The log stops, except after read errors, and a
+// restart finds all acknowledged writes.
 func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	step := stride(151, 37, 3)
@@ -262,8 +263,9 @@ func TestFaultWhileReclaiming(t *testing.T) {
 	}
 }
 
-// One group lags forever, one is never opened, and six write and purge. The log takes up at most about twice its live data
-// and writes at most twice the new data. The lagging group can read all its entries.
+// One group lags forever, one is never opened, and six write and purge. The log takes up at most
+// about twice its live data and writes at most twice the new data. The lagging group can read all
+// its entries.
 func TestLaggingGroupsDoNotPinTheLog(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestRefusedConfigIsNamedAndLeavesNothing checks that an error shortens values that are too long, and that no file is
-// created.
+// TestRefusedConfigIsNamedAndLeavesNothing checks that an error shortens values that are too long,
+// and that no file is created.
 func TestRefusedConfigIsNamedAndLeavesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	long := strings.Repeat("x", 1<<20)

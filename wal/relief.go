@@ -19,8 +19,8 @@ import (
 // disk is nearly full: a purge must be written too. It moves records in any case, and does not wait
 // for the snapshots.
 //
-// ask returns false if the group can't free anything. It is called from the reader goroutine and must not block. AskSnapshots
-// may be called once.
+// ask returns false if the group can't free anything. It is called from the reader goroutine and
+// must not block. AskSnapshots may be called once.
 func (l *Log) AskSnapshots(liveBytesMax int64, ask func(id codec.GroupID, urgent bool) bool) {
 	l.reclaimer.relief.from.Store(&asker{liveBytesMax, ask})
 	l.reader.signal()
@@ -49,11 +49,12 @@ func (l *Log) Purged(id codec.GroupID) codec.Index {
 	return 0
 }
 
-// reclaimPoll is how often AwaitReclaim looks. It is called only when a disk is full, so commits should pay nothing for it.
+// reclaimPoll is how often AwaitReclaim looks. It is called only when a disk is full, so commits
+// should pay nothing for it.
 const reclaimPoll = 5 * time.Millisecond
 
-// AwaitReclaim waits until the log has deleted the files that it can, after the purges that are durable. It also returns when ctx or the
-// log ends.
+// AwaitReclaim waits until the log has deleted the files that it can, after the purges that are
+// durable. It also returns when ctx or the log ends.
 func (l *Log) AwaitReclaim(ctx context.Context) {
 	poll := time.NewTicker(reclaimPoll)
 	defer poll.Stop()
@@ -72,7 +73,8 @@ func (l *Log) AwaitReclaim(ctx context.Context) {
 	}
 }
 
-// makeRoom frees space if err means a full disk, and reports whether it did. What failed can then be tried again.
+// makeRoom frees space if err means a full disk, and reports whether it did. What failed can then
+// be tried again.
 func (l *Log) makeRoom(err error) bool {
 	if !retryfs.DiskFull(err) {
 		return false
@@ -104,8 +106,9 @@ type relief struct {
 	seen uint64                  // newest segment when the free space was last read
 }
 
-// nearlyFull reports whether the disk has less room than the log may fill before it looks again, one segment later, and until
-// groups have then purged it: a few batches. It looks once for each newest segment.
+// nearlyFull reports whether the disk has less room than the log may fill before it looks again,
+// one segment later, and until groups have then purged it: a few batches. It looks once for each
+// newest segment.
 func (r *relief) nearlyFull(l *Log, newest uint64) bool {
 	if r.seen == newest || r.from.Load() == nil {
 		return false
@@ -126,7 +129,8 @@ type groupBytes struct {
 	bytes int64
 }
 
-// surplus returns by how much live records exceed the limit, or 0 unless groups have to be asked. The catalog must be locked.
+// surplus returns by how much live records exceed the limit, or 0 unless groups have to be asked.
+// The catalog must be locked.
 func (r *relief) surplus(c *catalog) int64 {
 	a := r.from.Load()
 	if a == nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// relieved opens a log with three groups, and records which ones it asks for snapshots. Those that can purge, do so soon.
+// relieved opens a log with three groups, and records which ones it asks for snapshots. Those that
+// can purge, do so soon.
 func relieved(t *testing.T, liveBytesMax int64, can ...codec.GroupID) (w *world, asked, urgently *[]codec.GroupID, pump func()) {
 	t.Helper()
 	w = newWorldOf(3)
@@ -40,7 +41,8 @@ func relieved(t *testing.T, liveBytesMax int64, can ...codec.GroupID) (w *world,
 	}
 }
 
-// TestOldestSegmentAsksForASnapshot: the group is asked that has the most to move, of those that can free something.
+// TestOldestSegmentAsksForASnapshot: the group is asked that has the most to move, of those that
+// can free something.
 func TestOldestSegmentAsksForASnapshot(t *testing.T) {
 	t.Parallel()
 	w, asked, urgently, pump := relieved(t, 1<<40, 1)
@@ -68,8 +70,8 @@ func TestOldestSegmentAsksForASnapshot(t *testing.T) {
 	}
 }
 
-// TestLargeLogAsksForSnapshots: above the limit, the largest groups are asked until enough would be free, and again only
-// after the log has grown.
+// TestLargeLogAsksForSnapshots: above the limit, the largest groups are asked until enough would be
+// free, and again only after the log has grown.
 func TestLargeLogAsksForSnapshots(t *testing.T) {
 	t.Parallel()
 	const limit = 32 << 10
@@ -130,7 +132,8 @@ func TestLogThatStaysLargeAsksBelowItsLastPeak(t *testing.T) {
 	}
 }
 
-// TestNearlyFullDiskAsksForSnapshots: all groups are asked while there is still room for their purges, once for each new segment.
+// TestNearlyFullDiskAsksForSnapshots: all groups are asked while there is still room for their
+// purges, once for each new segment.
 func TestNearlyFullDiskAsksForSnapshots(t *testing.T) {
 	t.Parallel()
 	w, _, urgently, pump := relieved(t, 1<<40, 0, 1)

@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// comeAndGo runs the log several times with random writes of all groups, which are also closed, opened again and removed.
+// comeAndGo runs the log several times with random writes of all groups, which are also closed,
+// opened again and removed.
 func (w *world) comeAndGo(seed uint64, lives, steps int) error {
 	random := rand.New(rand.NewPCG(seed, 29))
 	for range lives {
@@ -85,8 +86,8 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 	return nil
 }
 
-// Cut the power before each operation of a log whose groups come and go. No acknowledged write or removal is lost, nothing of a
-// removed group comes back, and the neighbours keep everything.
+// Cut the power before each operation of a log whose groups come and go. No acknowledged write or
+// removal is lost, nothing of a removed group comes back, and the neighbours keep everything.
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	runs, seeds := testenv.Pick[uint64](6, 100), testenv.Pick[uint64](2, 6)
@@ -131,7 +132,8 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	}
 }
 
-// Crash at some operation, continue with other groups that come and go, and cut the power there too.
+// Crash at some operation, continue with other groups that come and go, and cut the power there
+// too.
 func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	step := stride(293, 97, 7)
@@ -179,7 +181,8 @@ func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	}
 }
 
-// A group can be closed, opened again and removed while its log stays open. The log remembers its vote.
+// A group can be closed, opened again and removed while its log stays open. The log remembers its
+// vote.
 func TestContractGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	eachForm(t, func(t *testing.T, f form) {
@@ -272,8 +275,8 @@ func TestContractGroupsComeAndGo(t *testing.T) {
 	})
 }
 
-// The space of a removed group is reclaimed, and its removal survives that. Only then does RECLAIMED have version 2, which
-// versions before 0.3 refuse.
+// The space of a removed group is reclaimed, and its removal survives that. Only then does
+// RECLAIMED have version 2, which versions before 0.3 refuse.
 func TestRemovalIsReclaimed(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {

@@ -12,9 +12,10 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// reserveName is a file that reserves space for a full disk. A log may fill its disk, and then be the only thing that could
-// be shortened. The reserve lets the node open again and write the low-water mark, without which no segment can be deleted.
-// Taking a snapshot, or freeing some space by hand, is then enough to continue.
+// reserveName is a file that reserves space for a full disk. A log may fill its disk, and then be
+// the only thing that could be shortened. The reserve lets the node open again and write the
+// low-water mark, without which no segment can be deleted. Taking a snapshot, or freeing some space
+// by hand, is then enough to continue.
 //
 // Open deletes the file like every unfinished one.
 const reserveName = "reserve" + tempSuffix
@@ -26,8 +27,8 @@ func makeReserve(fsys vfs.FS, folder string) error {
 	return takeRoom(fsys, filepath.Join(folder, reserveName), 2*reserveBytes+roomBytes, reserveBytes)
 }
 
-// takeRoom creates a file of kept bytes, or none. It first writes more, to ensure that the difference stays free. The
-// content is random, so that compression does not shrink it.
+// takeRoom creates a file of kept bytes, or none. It first writes more, to ensure that the
+// difference stays free. The content is random, so that compression does not shrink it.
 func takeRoom(fsys vfs.FS, name string, written, kept int) error {
 	f, err := fsys.OpenFile(name, os.O_CREATE|os.O_RDWR|os.O_TRUNC, filePerm)
 	if err != nil {
@@ -45,17 +46,18 @@ func takeRoom(fsys vfs.FS, name string, written, kept int) error {
 	return err
 }
 
-// openingName is a file that reserves space for the next open record, so that a log can be opened on a full disk, no matter
-// what fills it. While the file can't be created, only open records are written, and the log stops as on any full disk. The
-// second opening in a row uses what the first one left over; the third needs no record (see [catalog]).
+// openingName is a file that reserves space for the next open record, so that a log can be opened
+// on a full disk, no matter what fills it. While the file can't be created, only open records are
+// written, and the log stops as on any full disk. The second opening in a row uses what the first
+// one left over; the third needs no record (see [catalog]).
 const openingName = "opening" + tempSuffix
 
-// openingBytes is the size of that file: some blocks for the record, for a segment that it may begin, and for their
-// directory entries.
+// openingBytes is the size of that file: some blocks for the record, for a segment that it may
+// begin, and for their directory entries.
 const openingBytes = 32 << 10
 
-// reserveOpening reserves space for the next open record. It returns an error only if the disk is full; after other errors
-// the next write tries again.
+// reserveOpening reserves space for the next open record. It returns an error only if the disk is
+// full; after other errors the next write tries again.
 func (w *writer) reserveOpening() error {
 	if w.openingReserved {
 		return nil

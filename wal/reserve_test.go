@@ -37,7 +37,8 @@ func filled(t *testing.T, backend Backend, room int64, size int) (w *world, disk
 	return w, disk
 }
 
-// A log that filled its disk can be opened without more space, has all acknowledged writes, and can free space.
+// A log that filled its disk can be opened without more space, has all acknowledged writes, and can
+// free space.
 func TestLogThatFilledItsDiskOpens(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
@@ -98,7 +99,8 @@ func TestLogOnAFullDiskOpensEveryTime(t *testing.T) {
 	}
 }
 
-// Without room for .broken files, a repair deletes data and logs it, starting with the last segment.
+// Without room for .broken files, a repair deletes data and logs it, starting with the last
+// segment.
 func TestRepairOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// purgesDamage makes the groups of a world purge what the log reports as damaged. The result runs the log until it is idle.
+// purgesDamage makes the groups of a world purge what the log reports as damaged. The result runs
+// the log until it is idle.
 func purgesDamage(w *world) (settle func()) {
 	asked := map[codec.GroupID]codec.Index{}
 	w.log.OnDamage(func(id codec.GroupID, upTo codec.Index, _ error) { asked[id] = max(asked[id], upTo) })
@@ -50,7 +51,8 @@ func crowdWithEveryKind(t *testing.T) *world {
 	return w
 }
 
-// Wherever the oldest segment is damaged, the log goes on, loses nothing that was not purged, and opens again.
+// Wherever the oldest segment is damaged, the log goes on, loses nothing that was not purged, and
+// opens again.
 func TestDamageIsSalvagedWhereverItIs(t *testing.T) {
 	t.Parallel()
 	for offset := int64(0); offset < 2000; offset += 23 {
@@ -69,7 +71,8 @@ func TestDamageIsSalvagedWhereverItIs(t *testing.T) {
 	}
 }
 
-// A power cut during a salvage leaves a log that is still refused as damaged, or one that has everything.
+// A power cut during a salvage leaves a log that is still refused as damaged, or one that has
+// everything.
 func TestCrashDuringSalvage(t *testing.T) {
 	t.Parallel()
 	w := crowdWithEveryKind(t)
@@ -115,7 +118,8 @@ func TestUnreadableSegmentIsNotRecycled(t *testing.T) {
 	}
 }
 
-// A group that can't purge holds up reclamation, but the log goes on, and asks again with each new segment.
+// A group that can't purge holds up reclamation, but the log goes on, and asks again with each new
+// segment.
 func TestDamageThatNobodyPurges(t *testing.T) {
 	t.Parallel()
 	w, asked := crowd(t), 0
@@ -141,7 +145,8 @@ func TestDamageThatNobodyPurges(t *testing.T) {
 	}
 }
 
-// Damage that a read finds in the newest segment ends that segment early, with real files and either backend.
+// Damage that a read finds in the newest segment ends that segment early, with real files and
+// either backend.
 func TestDamagedTailIsEnded(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {

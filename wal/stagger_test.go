@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Nodes that write the same frames begin their segments at different ones, with each backend, and lose none.
+// Nodes that write the same frames begin their segments at different ones, with each backend, and
+// lose none.
 func TestNodesBeginSegmentsApart(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []Backend{BackendDirect, BackendTidwall} {
@@ -29,7 +30,8 @@ func TestNodesBeginSegmentsApart(t *testing.T) {
 	}
 }
 
-// writeSegments writes more than two segments to a new log, reads them back, and returns their names.
+// writeSegments writes more than two segments to a new log, reads them back, and returns their
+// names.
 func writeSegments(t *testing.T, cfg Config) []string {
 	t.Helper()
 	const frames = 70

@@ -27,8 +27,8 @@ func openRunning(t *testing.T, w *world) (*Log, *promises) {
 	return l, g
 }
 
-// Purged segments remain available for reuse. Those that are not needed are deleted gradually, because freeing gigabytes at
-// once delays syncs.
+// Purged segments remain available for reuse. Those that are not needed are deleted gradually,
+// because freeing gigabytes at once delays syncs.
 func TestSurplusIsDeletedGradually(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, removed := newWorldOf(1), atomic.Int64{}
@@ -40,7 +40,8 @@ func TestSurplusIsDeletedGradually(t *testing.T) {
 			}
 		})
 		l, g := openRunning(t, w)
-		// Each file takes megabytes of memory in the simulated disk and the model. Eight are deleted per second.
+		// Each file takes megabytes of memory in the simulated disk and the model. Eight are
+		// deleted per second.
 		files := testenv.Pick[int64](60, 300)
 		period := time.Duration(files) * time.Second / 15
 		for range files {

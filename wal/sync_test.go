@@ -34,7 +34,8 @@ func sites() (found []string) {
 	}
 }
 
-// within reports whether a function of this package is on the call stack, for example "fill" or "(*spares).step".
+// within reports whether a function of this package is on the call stack, for example "fill" or
+// "(*spares).step".
 func within(function string) bool {
 	pc := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pc[:runtime.Callers(2, pc)])
@@ -50,7 +51,8 @@ func within(function string) bool {
 // preparing reports whether a spare file is being prepared, which is allowed to fail.
 func preparing() bool { return within("(*spares).step") || within("(*spares).renew") }
 
-// syncSites returns all calls of this package that sync a file or directory, except those of the tidwall backend.
+// syncSites returns all calls of this package that sync a file or directory, except those of the
+// tidwall backend.
 func syncSites(t *testing.T) map[string]int {
 	t.Helper()
 	sites := map[string]int{}
@@ -81,7 +83,8 @@ func syncSites(t *testing.T) map[string]int {
 	return sites
 }
 
-// needed counts, for each call and kind of file, how often its sync was ignored and whether a power failure then lost data.
+// needed counts, for each call and kind of file, how often its sync was ignored and whether a power
+// failure then lost data.
 type needed struct {
 	noticed map[string]bool
 	ignored map[string]int
@@ -104,8 +107,8 @@ func label(name string) string {
 	return name[strings.LastIndex(name, "/")+1:]
 }
 
-// life ignores the nth sync of a run, and cuts the power before each later operation and at the end. It reports whether
-// there was an nth sync.
+// life ignores the nth sync of a run, and cuts the power before each later operation and at the
+// end. It reports whether there was an nth sync.
 func (d *needed) life(w *world, n int, run func() error) (reached bool) {
 	count, where := 0, ""
 	check := func() {
@@ -155,12 +158,12 @@ func (d *needed) life(w *world, n int, run func() error) (reached bool) {
 	return where != ""
 }
 
-// spared reports whether a sync only improves performance: the first commit of a segment then does not have to sync
-// preallocated data.
+// spared reports whether a sync only improves performance: the first commit of a segment then does
+// not have to sync preallocated data.
 func spared(where string) bool { return strings.HasSuffix(where, " spare") }
 
-// secondLives ignores each sync of Open after a run that was killed, or lost power before its nth operation. It returns
-// false if there was no nth operation.
+// secondLives ignores each sync of Open after a run that was killed, or lost power before its nth
+// operation. It returns false if there was no nth operation.
 func (d *needed) secondLives(t *testing.T, n int) bool {
 	for sync := 1; ; sync++ {
 		w := newWorld()
@@ -200,8 +203,8 @@ func (d *needed) afterHalfAWrite(n int, b Backend) bool {
 	}
 }
 
-// Each sync is necessary: if it is ignored, some power failure breaks a guarantee. This is checked separately for each kind
-// of file that a call syncs.
+// Each sync is necessary: if it is ignored, some power failure breaks a guarantee. This is checked
+// separately for each kind of file that a call syncs.
 func TestEverySyncIsNeeded(t *testing.T) {
 	t.Parallel()
 	testenv.OnlyLong(t, "it ignores each sync of many runs in turn, and a sample would prove nothing")

@@ -17,8 +17,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// The long form of the tests tries every power failure, fault and flipped bit instead of a sample, which takes minutes.
-// Its two longest crash tests consist of independent runs, which -parts and -part divide:
+// The long form of the tests tries every power failure, fault and flipped bit instead of a sample,
+// which takes minutes. Its two longest crash tests consist of independent runs, which -parts and
+// -part divide:
 //
 //	MILLRACE_LONG=1 go test ./wal -parts 5 -part 3
 var (
@@ -45,8 +46,8 @@ func stride(sample, full, long int) int {
 	return testenv.Pick(testenv.Sample(sample, full), long)
 }
 
-// world is a log without goroutines on a simulated disk, with a model of everything that it has acknowledged. It is
-// deterministic.
+// world is a log without goroutines on a simulated disk, with a model of everything that it has
+// acknowledged. It is deterministic.
 type world struct {
 	mem    *vfs.Mem
 	fault  *vfs.Fault
@@ -387,7 +388,8 @@ func (p *promises) purge(keep codec.Index) {
 	}
 }
 
-// frameEnd returns the last entry of the newest frame that ends before the last keep entries, or zero.
+// frameEnd returns the last entry of the newest frame that ends before the last keep entries, or
+// zero.
 func (p *promises) frameEnd(keep codec.Index) (to codec.LogID) {
 	for i := p.group.held.base.Index + 1; i+keep <= p.last(); i++ {
 		if frame := p.group.describe(i); i == frame.Last() {
@@ -417,7 +419,8 @@ func (p *promises) elect(back codec.Index) {
 	})
 }
 
-// script is a run with all kinds of records, small and large batches, several segments and a clean close.
+// script is a run with all kinds of records, small and large batches, several segments and a clean
+// close.
 func (w *world) script(rounds int) error {
 	for range 2 {
 		if err := w.open(); err != nil {

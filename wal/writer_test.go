@@ -94,8 +94,8 @@ func TestGroupCommit(t *testing.T) {
 	})
 }
 
-// Pending writes are split into batches of limited size. Groups that are still waiting are told that the disk is making
-// progress.
+// Pending writes are split into batches of limited size. Groups that are still waiting are told
+// that the disk is making progress.
 func TestLargeWritesGoInBatches(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig("node")
@@ -185,7 +185,8 @@ func TestManyGroupsAtOnce(t *testing.T) {
 	})
 }
 
-// TestTimedWrites checks that Timed is called once, after earlier writes were reported, and only for the write that set it.
+// TestTimedWrites checks that Timed is called once, after earlier writes were reported, and only
+// for the write that set it.
 func TestTimedWrites(t *testing.T) {
 	t.Parallel()
 	eachPlace(t, func(t *testing.T, p place) {
@@ -212,8 +213,9 @@ func TestTimedWrites(t *testing.T) {
 	})
 }
 
-// After an I/O error nothing is written any more, but a group's loop may continue for a moment. It must read the entries
-// that it has submitted, never those that they replaced: the leader may have committed the new ones.
+// After an I/O error nothing is written any more, but a group's loop may continue for a moment. It
+// must read the entries that it has submitted, never those that they replaced: the leader may have
+// committed the new ones.
 func TestCutFramesStayCutAfterAnError(t *testing.T) {
 	t.Parallel()
 	w := newWorld()

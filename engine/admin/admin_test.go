@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestNewNodeKnowsItsName: a node that belongs to no cluster yet, and a host without a group, answer under the name that they give to others.
+// TestNewNodeKnowsItsName: a node that belongs to no cluster yet, and a host without a group,
+// answer under the name that they give to others.
 func TestNewNodeKnowsItsName(t *testing.T) {
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{
 		NodeID: 1, ClusterID: "new", Log: engine.MemoryLog(), Listen: loopback.Address(t), Advertise: "kv-1.kv:7001", Insecure: true,

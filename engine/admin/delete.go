@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 )
 
-// DeleteGroup asks for a step in deleting the group that the request names. Each step is safe to repeat.
+// DeleteGroup asks for a step in deleting the group that the request names. Each step is safe to
+// repeat.
 type DeleteGroup struct {
 	// Step is "dissolve", for the leader (see [engine.Raft.Dissolve]), and then "delete", for each
 	// host, beginning with that one. Without it nothing changes.
@@ -81,7 +82,8 @@ func (g *groups) takeDeleteStep(r *http.Request) (answer GroupDeleted, err error
 	if err != nil || !answer.Deleted {
 		return answer, err
 	}
-	// An earlier request may have left snapshots. Only the step that must delete them fails for that.
+	// An earlier request may have left snapshots. Only the step that must delete them fails for
+	// that.
 	if err = g.host.FinishRemoval(group); err != nil && request.Step != StepDelete {
 		answer.Unfinished = err.Error()
 		return answer, nil

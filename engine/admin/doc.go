@@ -3,7 +3,8 @@
 //
 //	mux.Handle("/millrace/", admin.New(node, admin.Config{}))
 //
-// Serve it on every node. To serve it under another path, remove that path from requests, and tell the command about it:
+// Serve it on every node. To serve it under another path, remove that path from requests, and tell
+// the command about it:
 //
 //	mux.Handle("/ops/millrace/", http.StripPrefix("/ops", admin.New(node, admin.Config{}))) // millrace status --at 10.0.0.1:8001/ops
 //
@@ -11,7 +12,8 @@
 // http://10.0.0.1:8001/ops. The command then needs only one address to find all nodes, whatever
 // their ports.
 //
-// A host with several groups serves them all. Requests then name a group, as in /millrace/v1/status?group=2:
+// A host with several groups serves them all. Requests then name a group, as in
+// /millrace/v1/status?group=2:
 //
 //	mux.Handle("/millrace/", admin.NewHost(host, admin.Config{})) // millrace status --group 2
 //

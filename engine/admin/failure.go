@@ -18,8 +18,9 @@ import (
 type Failure struct {
 	// Text says what is wrong.
 	Text string `json:"error"`
-	// Class says what to do, as [engine.Class] does: refused (correct the request), leader (ask the leader), retry, changed or context (repeat
-	// the request), unknown (the same: it may have taken effect, and may be repeated), broken or stopped (repair the node, or use another).
+	// Class says what to do, as [engine.Class] does: refused (correct the request), leader (ask the
+	// leader), retry, changed or context (repeat the request), unknown (the same: it may have taken
+	// effect, and may be repeated), broken or stopped (repair the node, or use another).
 	Class string `json:"class"`
 }
 

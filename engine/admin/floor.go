@@ -9,7 +9,8 @@ import (
 // LiftFloor asks why a node with a restored disk does not vote, and can allow it to; see
 // [engine.Trigger.LiftFloor].
 type LiftFloor struct {
-	// AcceptLoss lifts the floor, although acknowledged writes may be lost. Without it nothing changes.
+	// AcceptLoss lifts the floor, although acknowledged writes may be lost. Without it nothing
+	// changes.
 	AcceptLoss bool `json:"accept_loss,omitempty"`
 }
 

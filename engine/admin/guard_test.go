@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestWebPagesAreKeptOut: requests from web pages of other origins reach nothing, whatever host name they use.
+// TestWebPagesAreKeptOut: requests from web pages of other origins reach nothing, whatever host
+// name they use.
 func TestWebPagesAreKeptOut(t *testing.T) {
 	api := Guard(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }), "kv1.internal")
 	for _, c := range []struct {

@@ -16,7 +16,8 @@ type Change struct {
 	// Remove names members by ID or address. An address selects every member that has it. Nodes
 	// that are no longer members are ignored.
 	Remove []string `json:"remove,omitempty"`
-	// Force makes the change even if too few of the remaining voters answer for a quorum, and moves an existing voter to another address.
+	// Force makes the change even if too few of the remaining voters answer for a quorum, and moves
+	// an existing voter to another address.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -27,7 +28,8 @@ type NewMember struct {
 	Address string        `json:"address"`
 	Learner bool          `json:"learner,omitempty"` // it gets all entries, but doesn't vote
 	Witness bool          `json:"witness,omitempty"` // it votes, but has no state; the node must have been opened as one
-	// Replaces is the ID or address of a member that is removed in the same step. The new one has its role and priority.
+	// Replaces is the ID or address of a member that is removed in the same step. The new one has
+	// its role and priority.
 	Replaces string `json:"replaces,omitempty"`
 }
 
@@ -186,7 +188,8 @@ func (p *plan) remove(id engine.NodeID) {
 	p.next.Nodes = slices.DeleteFunc(p.next.Nodes, func(n engine.Node) bool { return n.ID == id })
 }
 
-// check refuses a change after which the voters that answer have no quorum. New ones answer, or don't become voters.
+// check refuses a change after which the voters that answer have no quorum. New ones answer, or
+// don't become voters.
 func (p *plan) check(m *engine.Metrics) error {
 	if len(p.leaves) > 0 && len(p.next.Configs[0].Voters) == 0 {
 		return refusedf("without nodes %v the cluster would have no voter", p.leaves)

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestPlans: what a change does to a cluster of three voters and a learner, of which some may be silent.
+// TestPlans: what a change does to a cluster of three voters and a learner, of which some may be
+// silent.
 func TestPlans(t *testing.T) {
 	add := func(n NewMember) Change { return Change{Add: []NewMember{n}} }
 	for _, c := range []struct {

@@ -18,7 +18,8 @@ type Snapshot struct {
 	Entry engine.Index `json:"entry,omitempty"`
 }
 
-// Snapshotted is the answer once the snapshot is durable, and the entries before it are deleted from the log.
+// Snapshotted is the answer once the snapshot is durable, and the entries before it are deleted
+// from the log.
 type Snapshotted struct {
 	Node  engine.NodeID `json:"node"`
 	Entry engine.Index  `json:"entry"` // the last one in it
@@ -61,7 +62,8 @@ func (h *handler) snapshot(r *http.Request) (any, error) {
 	return Snapshotted{h.node.NodeID(), m.Snapshots.Newest.Index, m.Snapshots.NewestBytes, kept}, err
 }
 
-// lasting returns the error of a snapshot, which says that trying again does not help if the disk is why.
+// lasting returns the error of a snapshot, which says that trying again does not help if the disk
+// is why.
 func lasting(err error) error {
 	if engine.ClassOf(err) == engine.ClassUnknown && !errors.As(err, new(*engine.UnknownError)) {
 		return &classifiedError{err.Error(), engine.ClassBroken}
@@ -69,8 +71,8 @@ func lasting(err error) error {
 	return err
 }
 
-// shorten deletes the entries of the newest snapshot from the log, whatever [engine.Config].Keep says, except for those that a peer in reach
-// still lacks. It returns why the log keeps more.
+// shorten deletes the entries of the newest snapshot from the log, whatever [engine.Config].Keep
+// says, except for those that a peer in reach still lacks. It returns why the log keeps more.
 func (h *handler) shorten(ctx context.Context, m *engine.Metrics) (kept string, err error) {
 	upTo := m.Snapshots.Newest.Index
 	for _, p := range m.Peers {

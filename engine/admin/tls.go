@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TLS returns the configuration for an [http.Server] that admits only clients and nodes of the node's cluster, by the certificates in
-// [engine.Config].TLS:
+// TLS returns the configuration for an [http.Server] that admits only clients and nodes of the
+// node's cluster, by the certificates in [engine.Config].TLS:
 //
 //	web := &http.Server{Handler: mux}
 //	web.TLSConfig, err = admin.TLS(cfg) // cfg as for engine.Open
@@ -67,7 +67,8 @@ func sourceOf(files engine.TLS) trust.Source {
 	return trust.Source{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities, Config: files.Config}
 }
 
-// The files are read again at most every lookInterval, when a client connects. A disk that hangs delays it by lookMax.
+// The files are read again at most every lookInterval, when a client connects. A disk that hangs
+// delays it by lookMax.
 const (
 	lookInterval = 2 * time.Second
 	lookMax      = time.Second

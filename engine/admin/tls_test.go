@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TestNewCertificates: files that are replaced while the program runs are used for the next connection.
+// TestNewCertificates: files that are replaced while the program runs are used for the next
+// connection.
 func TestNewCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority, err := trust.NewAuthority("of this test")
@@ -56,7 +57,8 @@ func TestNewCertificates(t *testing.T) {
 	}
 }
 
-// TestCertificateForAnyNode: a node that draws its ID has a certificate without one, which its server shows.
+// TestCertificateForAnyNode: a node that draws its ID has a certificate without one, which its
+// server shows.
 func TestCertificateForAnyNode(t *testing.T) {
 	authority, err := trust.NewAuthority("of this test")
 	if err != nil {

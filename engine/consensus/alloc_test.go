@@ -6,8 +6,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// steadyLeader returns a leader of three with two streaming peers, and a function that runs one batch: proposal, both
-// acknowledgements, flush. With reads it also confirms one local and one forwarded read.
+// steadyLeader returns a leader of three with two streaming peers, and a function that runs one
+// batch: proposal, both acknowledgements, flush. With reads it also confirms one local and one
+// forwarded read.
 func steadyLeader(tb testing.TB, reads bool) (*Core, func()) {
 	c, err := New(testConfig(1), logOf(codec.Vote{}, testMembership(several, 3)), 0)
 	if err != nil {
@@ -58,8 +59,8 @@ func steadyLeader(tb testing.TB, reads bool) (*Core, func()) {
 	return c, put
 }
 
-// steadyFollower returns a follower and a function that runs one frame: append, flush, heartbeat. With reads it also
-// forwards a read to its leader.
+// steadyFollower returns a follower and a function that runs one frame: append, flush, heartbeat.
+// With reads it also forwards a read to its leader.
 func steadyFollower(tb testing.TB, reads bool) (*Core, func()) {
 	c, err := New(testConfig(1), logOf(won(2, 2), testMembership(several, 3)), 0)
 	if err != nil {
@@ -104,8 +105,8 @@ func steadyFollower(tb testing.TB, reads bool) (*Core, func()) {
 	}
 }
 
-// Neither a batch nor a read may allocate on a leader or a follower. The one block of frame descriptors per thousand
-// frames disappears in the average.
+// Neither a batch nor a read may allocate on a leader or a follower. The one block of frame
+// descriptors per thousand frames disappears in the average.
 func TestSteadyStateAllocatesNothing(t *testing.T) {
 	for name, steady := range map[string]func(testing.TB, bool) (*Core, func()){
 		"leader": steadyLeader, "follower": steadyFollower,

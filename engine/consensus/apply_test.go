@@ -29,7 +29,8 @@ func ready(t *testing.T, seed uint64, priorities ...uint8) (*testCluster, *testN
 	return c, c.leader()
 }
 
-// When the leader fails, a follower whose state machine is current takes over, whatever the priorities.
+// When the leader fails, a follower whose state machine is current takes over, whatever the
+// priorities.
 func TestFollowerThatIsBehindLetsOthersLead(t *testing.T) {
 	for seed := range uint64(50) {
 		for _, state := range []ApplyState{ApplyBehind, ApplyStalled} {
@@ -71,7 +72,8 @@ func TestNodesThatAreAllBehindElectALeader(t *testing.T) {
 	}
 }
 
-// A leader whose state machine stalls transfers its leadership to a current node, and keeps it if there is none.
+// A leader whose state machine stalls transfers its leadership to a current node, and keeps it if
+// there is none.
 func TestStalledLeaderTransfersLeadership(t *testing.T) {
 	for seed := range uint64(20) {
 		c, l := ready(t, seed, uint8(seed%3), 1, 2)
@@ -106,7 +108,8 @@ func TestPriorityWaitsForTheStateMachine(t *testing.T) {
 	want(t, "leader once it is ready", c.leader().id, l.id)
 }
 
-// A leader that is closed prefers the follower with the best state machine over priority and log length.
+// A leader that is closed prefers the follower with the best state machine over priority and log
+// length.
 func TestSuccessorIsCurrent(t *testing.T) {
 	for _, states := range [][2]ApplyState{{ApplyCurrent, ApplyBehind}, {ApplyCurrent, ApplyStalled}, {ApplyBehind, ApplyStalled}} {
 		c, l := ready(t, 2, 1, 1, 1)
@@ -121,8 +124,8 @@ func TestSuccessorIsCurrent(t *testing.T) {
 	}
 }
 
-// A cleanly closed leader asks to resume only once its state machine is current, and campaigns later than others if
-// that takes long. An only voter does not wait.
+// A cleanly closed leader asks to resume only once its state machine is current, and campaigns
+// later than others if that takes long. An only voter does not wait.
 func TestLeaderResumesWhenItsStateMachineIsReady(t *testing.T) {
 	for _, voters := range []int{1, 3} {
 		st := logOf(won(1, 1), testMembership(one, voters), by(1, 1))
@@ -151,8 +154,8 @@ func TestLeaderResumesWhenItsStateMachineIsReady(t *testing.T) {
 	}
 }
 
-// A requested transfer waits until the target's state machine is ready, and proposals continue meanwhile. A leader that
-// is being closed or has stalled itself does not wait.
+// A requested transfer waits until the target's state machine is ready, and proposals continue
+// meanwhile. A leader that is being closed or has stalled itself does not wait.
 func TestTransferWaitsForTheStateMachine(t *testing.T) {
 	for _, ready := range []bool{true, false} {
 		for _, own := range []ApplyState{ApplyBehind, ApplyStalled} {
@@ -187,7 +190,8 @@ func following(t *testing.T, s ApplyState) (*testCluster, *testNode) {
 	return c, l
 }
 
-// In a permanent joint membership the voters of every config may take over, in a transient one only those of the last.
+// In a permanent joint membership the voters of every config may take over, in a transient one only
+// those of the last.
 func TestVotersOfAJointMembershipTakeOver(t *testing.T) {
 	for _, transient := range []bool{true, false} {
 		m := testMembership(one, 3)

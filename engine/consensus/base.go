@@ -5,13 +5,15 @@ import (
 	"github.com/millrace/millrace/internal/origin"
 )
 
-// The base of a log is the entry before its first one, or nothing. A purge moves it after a snapshot; a received
-// snapshot that the log lacks replaces the whole log by a base (a jump). The base is committed, so every established
-// leader has the same entries before it, and a previous log id there matches without comparison. The base includes its
-// membership, whose entry may be purged while a later one is truncated.
+// The base of a log is the entry before its first one, or nothing. A purge moves it after a
+// snapshot; a received snapshot that the log lacks replaces the whole log by a base (a jump). The
+// base is committed, so every established leader has the same entries before it, and a previous log
+// id there matches without comparison. The base includes its membership, whose entry may be purged
+// while a later one is truncated.
 
-// A cluster created from an imported state begins with an entry that stands for that state. Until a leader appends to
-// it, the entry promises nothing: the node discards it if a leader began differently, and takes that leader's state.
+// A cluster created from an imported state begins with an entry that stands for that state. Until a
+// leader appends to it, the entry promises nothing: the node discards it if a leader began
+// differently, and takes that leader's state.
 
 func (l *raftLog) onlyImported() bool {
 	return l.last == l.base && !l.base.IsZero() && origin.IsLeaderless(l.base)
@@ -22,7 +24,8 @@ func (l *raftLog) onlyImported() bool {
 // damaged file or to another leader's import, without an older disk.
 func (c *Core) isImport(index codec.Index) bool { return index != 0 && index == c.log.imported }
 
-// checkOrigin marks the log as obsolete if the leader's cluster began with another state than this log. For an import, it also clears the mark if both began alike.
+// checkOrigin marks the log as obsolete if the leader's cluster began with another state than this
+// log. For an import, it also clears the mark if both began alike.
 func (c *Core) checkOrigin(in *Input) {
 	at, kind := in.Message.Log, in.Message.Kind
 	switch {
@@ -59,7 +62,8 @@ func (c *Core) replacesObsolete(in *Input) bool {
 		// The state machine would seem to have the state up to there already.
 		return false
 	}
-	// A node starts from the snapshot with the greatest log ID, so a crash would bring this import back.
+	// A node starts from the snapshot with the greatest log ID, so a crash would bring this import
+	// back.
 	return !origin.IsImport(own) || id.Compare(own) >= 0
 }
 
@@ -113,7 +117,8 @@ func (l *raftLog) begin(base *codec.LogBase) {
 	}
 }
 
-// frameEnd returns the greatest index up to limit at which a frame ends, so that the log can begin after it.
+// frameEnd returns the greatest index up to limit at which a frame ends, so that the log can begin
+// after it.
 func (l *raftLog) frameEnd(limit codec.Index) codec.Index {
 	if limit >= l.last.Index || limit <= l.base.Index {
 		return min(max(limit, l.base.Index), l.last.Index)

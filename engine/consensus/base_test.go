@@ -35,8 +35,8 @@ func (l *testCore) purge(to codec.Index) *Output {
 	return out
 }
 
-// A log that begins after a base behaves like one purged in this life: everything before is committed, and the
-// membership is the base's.
+// A log that begins after a base behaves like one purged in this life: everything before is
+// committed, and the membership is the base's.
 func TestStartBehindABase(t *testing.T) {
 	l := open(t, 1, logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2), by(3, 2)))
 	st := l.c.Status()
@@ -123,8 +123,8 @@ func TestCommitAtStart(t *testing.T) {
 	}
 }
 
-// A node may crash after it has stored a snapshot but before its log records it. It then starts from the snapshot and
-// discards the log, unless that has the snapshot's last entry.
+// A node may crash after it has stored a snapshot but before its log records it. It then starts
+// from the snapshot and discards the log, unless that has the snapshot's last entry.
 func TestJumpAtStart(t *testing.T) {
 	m, wider := testMembership(several, 3), testMembership(several, 5)
 	newer := codec.LogBase{ID: at(3, 2, 20), Membership: codec.MembershipRecord{ID: at(3, 2, 15), Membership: *wider}}
@@ -172,8 +172,9 @@ func TestFirstMessageAfterAJump(t *testing.T) {
 	want(t, "ack", l.only(out.AfterFlush).Log, at(4, 3, 6))
 }
 
-// If a snapshot that the log lacks ends in this node's own leadership, the node must not lead under that id again: its
-// other proposals are lost here, and a new entry could get the log id of one of them.
+// If a snapshot that the log lacks ends in this node's own leadership, the node must not lead under
+// that id again: its other proposals are lost here, and a new entry could get the log id of one of
+// them.
 func TestOwnLeadershipOfASnapshotIsSpent(t *testing.T) {
 	st := logOf(won(2, 2), testMembership(one, 3), by(1, 1))
 	st.Snapshot = baseOf(at(3, 1, 20), testMembership(one, 3))
@@ -186,7 +187,8 @@ func TestOwnLeadershipOfASnapshotIsSpent(t *testing.T) {
 	want(t, "next campaign", l.campaign(), asked(4, 1))
 }
 
-// R3: a previous log id before the base matches, and the frame's entries up to the base are skipped.
+// R3: a previous log id before the base matches, and the frame's entries up to the base are
+// skipped.
 func TestAppendBelowTheBase(t *testing.T) {
 	start := func() *testCore {
 		return open(t, 1, logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2)))

@@ -22,8 +22,8 @@ func prepared(t *testing.T, node, state codec.NodeID) *testCore {
 	return l
 }
 
-// A node whose imported state no leader has built on joins a cluster that began differently: it acknowledges
-// nothing, asks for a snapshot and installs it.
+// A node whose imported state no leader has built on joins a cluster that began differently: it
+// acknowledges nothing, asks for a snapshot and installs it.
 func TestUnusedImportIsReplaced(t *testing.T) {
 	for name, probe := range map[string]codec.LogID{"another state": imported(7), "a cluster without one": first, "the first entry is to come": {}} {
 		t.Run(name, func(t *testing.T) {

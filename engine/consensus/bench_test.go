@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// BenchmarkLeaderPut runs one batch on a leader of three in four steps: proposal, two acknowledgements, flush.
+// BenchmarkLeaderPut runs one batch on a leader of three in four steps: proposal, two
+// acknowledgements, flush.
 func BenchmarkLeaderPut(b *testing.B) {
 	c, put := steadyLeader(b, false)
 	b.ReportAllocs()
@@ -30,7 +31,8 @@ func BenchmarkFollowerPut(b *testing.B) {
 	}
 }
 
-// BenchmarkReadIndex runs a batch with one local and one forwarded read on a leader of three, in six steps.
+// BenchmarkReadIndex runs a batch with one local and one forwarded read on a leader of three, in
+// six steps.
 func BenchmarkReadIndex(b *testing.B) {
 	_, put := steadyLeader(b, true)
 	b.ReportAllocs()
@@ -39,7 +41,8 @@ func BenchmarkReadIndex(b *testing.B) {
 	}
 }
 
-// BenchmarkHeartbeat runs one heartbeat with both answers on an idle leader of three, in three steps.
+// BenchmarkHeartbeat runs one heartbeat with both answers on an idle leader of three, in three
+// steps.
 func BenchmarkHeartbeat(b *testing.B) {
 	c, _ := steadyLeader(b, false)
 	var in Input

@@ -9,13 +9,14 @@ import (
 // catchUp measures how fast a learner takes entries, in rounds (thesis 4.2.1). A round lasts until
 // everything that was in flight at its start is acknowledged.
 //
-// That all entries were sent is not enough for a promotion: a full window takes seconds on a slow link,
-// and commits would wait that long. Nor can the leader wait for an empty window, which a distant
-// learner never has under load.
+// That all entries were sent is not enough for a promotion: a full window takes seconds on a slow
+// link, and commits would wait that long. Nor can the leader wait for an empty window, which a
+// distant learner never has under load.
 //
 // Owner: the [Core] it is part of.
 type catchUp struct {
-	// began, last and bytes describe the current round. hasAll is set if it reaches the end of the log.
+	// began, last and bytes describe the current round. hasAll is set if it reaches the end of the
+	// log.
 	began  Instant
 	last   codec.Index
 	bytes  int
@@ -27,11 +28,14 @@ type catchUp struct {
 }
 
 const (
-	// shortBacklogParts is the ratio of the maximum window to a backlog that always counts as short.
+	// shortBacklogParts is the ratio of the maximum window to a backlog that always counts as
+	// short.
 	shortBacklogParts = 256
-	// After catchUpStallsMax stalls, waiting gains nothing. One is too few: a burst may have been arriving.
+	// After catchUpStallsMax stalls, waiting gains nothing. One is too few: a burst may have been
+	// arriving.
 	catchUpStallsMax = 3
-	// backlogSwing is how much a steady backlog may grow between two acknowledgements of a slow disk.
+	// backlogSwing is how much a steady backlog may grow between two acknowledgements of a slow
+	// disk.
 	backlogSwing = 3
 )
 
@@ -55,12 +59,13 @@ func (c *Core) noteCatchUp(p *progress) {
 		// counting it as progress could postpone the promotion forever.
 		stalls++
 	}
-	// The result must not flicker, since a change needs all its learners caught up at the same moment.
-	// So it allows for the swing, and fades only over several rounds.
+	// The result must not flicker, since a change needs all its learners caught up at the same
+	// moment. So it allows for the swing, and fades only over several rounds.
 	if left <= short || stalls >= catchUpStallsMax {
 		short = max(short, backlogSwing*left)
 	}
-	// The threshold falls by at most an eighth in a round, so it takes five slow rounds to halve it.
+	// The threshold falls by at most an eighth in a round, so it takes five slow rounds to halve
+	// it.
 	short = max(short, float64(ended.shortBytes)*7/8)
 	p.catchUp = catchUp{
 		began: c.now, last: p.next - 1, bytes: p.inflightBytes, hasAll: p.next > c.log.flushed,

@@ -10,12 +10,14 @@ import (
 // testChecker checks Raft's guarantees after each step, across all nodes and their lives.
 type testChecker struct {
 	c *testCluster
-	// leaders maps a leader id to the life of its node that led under it, and terms maps a term to its leader.
+	// leaders maps a leader id to the life of its node that led under it, and terms maps a term to
+	// its leader.
 	leaders map[codec.LeaderID]int
 	terms   map[codec.Term]codec.LeaderID
 	// entries maps a log id to the entry and the one before it, as first written on any node.
 	entries map[codec.LogID]testSeen
-	// committed are the entries committed on any node, by index from 1, and the node that did so first.
+	// committed are the entries committed on any node, by index from 1, and the node that did so
+	// first.
 	committed []testEntry
 	by        []codec.LeaderID
 	// promised is the greatest durable vote of each node in all its lives.
@@ -121,7 +123,8 @@ func (k *testChecker) applied(n *testNode) {
 	k.states[n.applied] = n.state
 }
 
-// membership checks that a node uses the newest membership in its log, and that at most one is uncommitted.
+// membership checks that a node uses the newest membership in its log, and that at most one is
+// uncommitted.
 func (k *testChecker) membership(n *testNode) {
 	var newest codec.LogID
 	open := 0
@@ -167,7 +170,8 @@ func (k *testChecker) elected(n *testNode) {
 	}
 }
 
-// wrote checks log matching (Raft figure 3): a log id identifies an entry and all entries before it.
+// wrote checks log matching (Raft figure 3): a log id identifies an entry and all entries before
+// it.
 func (k *testChecker) wrote(n *testNode) {
 	f := n.out.Write.Frame
 	for i := f.First; i <= f.Last(); i++ {
@@ -191,7 +195,8 @@ func (k *testChecker) wrote(n *testNode) {
 	}
 }
 
-// commits checks state machine safety: an index has the same committed entry on every node, forever.
+// commits checks state machine safety: an index has the same committed entry on every node,
+// forever.
 func (k *testChecker) commits(n *testNode, i codec.Index) {
 	base := n.mem.base.ID
 	switch {
@@ -226,7 +231,8 @@ func (k *testChecker) durable(n *testNode, id codec.LogID) {
 	}
 }
 
-// writes reports whether holders are a write quorum of a config, as defined by [codec.QuorumSystem].
+// writes reports whether holders are a write quorum of a config, as defined by
+// [codec.QuorumSystem].
 func writes(config *codec.VoterConfig, holders []codec.NodeID) bool {
 	q := &config.Quorum
 	switch q.Kind {

@@ -23,8 +23,8 @@ type testLog struct {
 	base    codec.LogBase
 	entries []testEntry   // after base
 	starts  []codec.Index // first index of each frame
-	// sealed says that the last life ended with a clean close, crashed that the life which wrote the current vote did
-	// not.
+	// sealed says that the last life ended with a clean close, crashed that the life which wrote
+	// the current vote did not.
 	sealed, crashed bool
 }
 
@@ -44,7 +44,8 @@ func (l *testLog) at(index codec.Index) *testEntry { return &l.entries[index-l.b
 // upTo returns the number of entries up to index.
 func (l *testLog) upTo(index codec.Index) int { return int(index - l.base.ID.Index) }
 
-// holds reports whether the log has an entry. Entries before the base are committed and count as present.
+// holds reports whether the log has an entry. Entries before the base are committed and count as
+// present.
 func (l *testLog) holds(id codec.LogID) bool {
 	switch {
 	case id.Index < l.base.ID.Index, id == l.base.ID:

@@ -114,8 +114,8 @@ func (k InputKind) asks() bool {
 	return true
 }
 
-// messageTable maps role and message to a handler. An empty cell drops a message, such as an answer that arrives after
-// the role changed.
+// messageTable maps role and message to a handler. An empty cell drops a message, such as an answer
+// that arrives after the role changed.
 var messageTable = [roleEnd][codec.MessageKindEnd]handler{
 	Learner: {
 		codec.MessageVote:      (*Core).voteRequest,
@@ -161,8 +161,8 @@ var timerTable = [roleEnd]func(*Core){
 	Leader:    (*Core).leaderTimers,
 }
 
-// message passes a message to its handler. Malformed messages are dropped and counted, so that a peer's bytes alone
-// can't stop a node.
+// message passes a message to its handler. Malformed messages are dropped and counted, so that a
+// peer's bytes alone can't stop a node.
 func (c *Core) message(in *Input) {
 	if in.Message.Group != c.cfg.Group {
 		panic(fmt.Sprintf("BUG: message of group %d given to group %d", in.Message.Group, c.cfg.Group))
@@ -187,7 +187,8 @@ func (c *Core) hasOtherMode(m *codec.Message) bool {
 	return own != nil && m.Mode != 0 && m.Mode != own.Mode
 }
 
-// wellFormedSender reports whether the message names another node as its sender, and possible votes and log ids.
+// wellFormedSender reports whether the message names another node as its sender, and possible votes
+// and log ids.
 func (c *Core) wellFormedSender(in *Input) bool {
 	m := &in.Message
 	switch {
@@ -202,8 +203,8 @@ func (c *Core) wellFormedSender(in *Input) bool {
 	return m.Log.Index <= 1 || m.Log.Leader.Term > 0
 }
 
-// wellFormed reports whether a correct peer could have sent the message. The engine handles the remaining message kinds
-// itself.
+// wellFormed reports whether a correct peer could have sent the message. The engine handles the
+// remaining message kinds itself.
 func (c *Core) wellFormed(in *Input) bool {
 	m := &in.Message
 	if !c.wellFormedSender(in) {
@@ -233,7 +234,8 @@ func (c *Core) wellFormed(in *Input) bool {
 	return false
 }
 
-// fromLeader reports whether a request is sent under its sender's own vote, and about no entry of a later leader.
+// fromLeader reports whether a request is sent under its sender's own vote, and about no entry of a
+// later leader.
 func fromLeader(in *Input) bool {
 	m := &in.Message
 	return m.Status == codec.StatusNone && m.Vote.Leader.Term > 0 && m.Vote.Leader.Node == in.Peer &&
@@ -260,8 +262,8 @@ func (c *Core) wellFormedFrame(in *Input) bool {
 	return in.Membership != nil && in.Membership.Validate() == nil
 }
 
-// plausible reports whether a frame description is valid by itself. Only the first entry, a membership, may have no
-// leader.
+// plausible reports whether a frame description is valid by itself. Only the first entry, a
+// membership, may have no leader.
 func plausible(f *codec.FrameMeta) bool {
 	switch {
 	case !f.Kind.Commands() && f.Kind != codec.EntryBlank && f.Kind != codec.EntryMembership:

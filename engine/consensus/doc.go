@@ -1,7 +1,8 @@
-// Package consensus implements the Raft protocol for one group on one node as a pure function. [Core.Step] takes the
-// time and one event. It returns what to write, what to send, what is committed, and when to call it again. The package
-// uses no goroutine, lock, clock, disk or network, so a run is a function of its seed and inputs. It never sees the
-// bytes of log frames, only their descriptions ([codec.FrameMeta]).
+// Package consensus implements the Raft protocol for one group on one node as a pure function.
+// [Core.Step] takes the time and one event. It returns what to write, what to send, what is
+// committed, and when to call it again. The package uses no goroutine, lock, clock, disk or
+// network, so a run is a function of its seed and inputs. It never sees the bytes of log frames,
+// only their descriptions ([codec.FrameMeta]).
 //
 //	          Input                                    Output
 //	proposal ------.                              .---> Write       one write to the log, numbered Seq
@@ -31,31 +32,37 @@
 //
 // example_test.go is a complete program with three nodes.
 //
-// The caller must carry out writes in the order of Seq, each as a unit, and report them with [InputFlushed], one by one
-// or several at once. [Core.Flush] does so without a step where nothing follows from it. The log state passed to [New] must be durable, and so must a snapshot before [InputSnapshot] or
-// [InputInstall] reports it. A [Send] with a frame refers to the log as of that step. The state machine starts from
-// [codec.LogState].Snapshot, and applies nothing while [Status].WantsSnapshot is set. The caller creates and transfers
-// snapshot files itself.
+// The caller must carry out writes in the order of Seq, each as a unit, and report them with
+// [InputFlushed], one by one or several at once. [Core.Flush] does so without a step where nothing
+// follows from it. The log state passed to [New] must be durable, and so must a snapshot before
+// [InputSnapshot] or [InputInstall] reports it. A [Send] with a frame refers to the log as of that
+// step. The state machine starts from [codec.LogState].Snapshot, and applies nothing while
+// [Status].WantsSnapshot is set. The caller creates and transfers snapshot files itself.
 //
 // # Guarantees
 //
-// Messages may be lost, delayed, repeated and reordered, nodes may pause, and a crash may lose every write that was not
-// reported as flushed. Then:
+// Messages may be lost, delayed, repeated and reordered, nodes may pause, and a crash may lose
+// every write that was not reported as flushed. Then:
 //
-//   - At most one node leads under a leader id (term, node), and only in one of its lives. With one leader per term, at
-//     most one node leads in a term.
+//   - At most one node leads under a leader id (term, node), and only in one of its lives. With one
+//     leader per term, at most one node leads in a term.
 //   - Two logs with the same log id are identical up to it.
-//   - A committed entry is in the log of every later leader, at the same index, and is never truncated.
-//   - No message depends on state that is not durable: requested and granted votes, followed leaders, acknowledged entries.
-//   - Commit never decreases within a life. After a restart it is between the log's base and its end.
-//   - Installing a snapshot never takes the state back, and the log continues after it without a gap.
-//   - A confirmed read sees every entry that was committed before the read was requested. For reads by lease this
-//     requires that clocks stay within [Config].ClockDriftMax.
-//   - No message makes Step panic. Messages that no correct peer sends are dropped and counted ([Status].Malformed). A
-//     message that proves a violation of these guarantees ends in [Output].Fatal.
+//   - A committed entry is in the log of every later leader, at the same index, and is never
+//     truncated.
+//   - No message depends on state that is not durable: requested and granted votes, followed
+//     leaders, acknowledged entries.
+//   - Commit never decreases within a life. After a restart it is between the log's base and its
+//     end.
+//   - Installing a snapshot never takes the state back, and the log continues after it without a
+//     gap.
+//   - A confirmed read sees every entry that was committed before the read was requested. For reads
+//     by lease this requires that clocks stay within [Config].ClockDriftMax.
+//   - No message makes Step panic. Messages that no correct peer sends are dropped and counted
+//     ([Status].Malformed). A message that proves a violation of these guarantees ends in
+//     [Output].Fatal.
 //
-// A panic that starts with "BUG:" is a fault of this package or its caller. Raft trusts its voters: a malicious one can
-// stop or fork a group.
+// A panic that starts with "BUG:" is a fault of this package or its caller. Raft trusts its voters:
+// a malicious one can stop or fork a group.
 //
 // # Order of reading
 //
@@ -77,8 +84,9 @@
 //	invariants.go            checked after every step (all of them with the build tag "invariants")
 //	status.go, refuse.go, errors.go                  inspection, refused requests, errors
 //
-// testdata contains traces of whole scenarios. paper_test.go follows the sections of the dissertation. Package
-// engine/simulation runs whole clusters under faults.
+// testdata contains traces of whole scenarios. paper_test.go follows the sections of the
+// dissertation. Package engine/simulation runs whole clusters under faults.
 //
-// Votes are openraft's (term, node, committed), compared by [codec.Vote.Covers] in the vote mode of the membership.
+// Votes are openraft's (term, node, committed), compared by [codec.Vote.Covers] in the vote mode of
+// the membership.
 package consensus

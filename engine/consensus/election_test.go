@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A granted vote is sent only after the flush. If a crash loses the vote, no candidate has received it, and the
-// restarted node may vote for another one in the same term.
+// A granted vote is sent only after the flush. If a crash loses the vote, no candidate has received
+// it, and the restarted node may vote for another one in the same term.
 func TestVoteLeavesOnlyAfterFlush(t *testing.T) {
 	c := newTestCluster(t, 1, 3)
 	m := testMembership(one, 3)
@@ -68,8 +68,8 @@ func TestLateAndRepeatedGrantsDoNotCount(t *testing.T) {
 	want(t, "role", l.c.role, Leader)
 }
 
-// A node that is not a voter can neither depose a leader nor raise a term, unless its log shows that this node may have
-// missed its promotion.
+// A node that is not a voter can neither depose a leader nor raise a term, unless its log shows
+// that this node may have missed its promotion.
 func TestVoteRequestsOfNonVoters(t *testing.T) {
 	m := testMembership(one, 3)
 	m.Nodes = append(m.Nodes, codec.Node{ID: 4, Address: "learner"})
@@ -100,8 +100,9 @@ func TestLearnerVotesWhenAsked(t *testing.T) {
 	want(t, "status", l.only(l.voteRequest(asked(1, 2), first).AfterFlush).Status, codec.StatusOK)
 }
 
-// A leader's unflushed entries may be committed by others and missing after its restart. It must not lead again under
-// the same leader id, because a new entry could get the log id of a committed one.
+// A leader's unflushed entries may be committed by others and missing after its restart. It must
+// not lead again under the same leader id, because a new entry could get the log id of a committed
+// one.
 func TestRestartedLeaderNeverResumes(t *testing.T) {
 	c := newTestCluster(t, 1, 3)
 	c.startAll(several)
@@ -138,8 +139,8 @@ func TestRestartedLeaderCampaignsInGreaterTerm(t *testing.T) {
 	}
 }
 
-// Vote requests are sent only after the flush. After a crash the same leader id must not be claimed again, and a vote
-// given to a longer log must not count.
+// Vote requests are sent only after the flush. After a crash the same leader id must not be claimed
+// again, and a vote given to a longer log must not count.
 func TestLeaderIDIsNeverClaimedTwice(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.now = l.c.election.deadline
@@ -176,8 +177,8 @@ func TestRestartKeepsTheLease(t *testing.T) {
 	}
 }
 
-// A leader refuses other candidates only while a quorum answers it, since it must not hold up an election when the
-// others can't hear it.
+// A leader refuses other candidates only while a quorum answers it, since it must not hold up an
+// election when the others can't hear it.
 func TestLeaderLeaseNeedsAQuorum(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.lead(2)
@@ -195,8 +196,8 @@ func TestLeaderLeaseNeedsAQuorum(t *testing.T) {
 	want(t, "role", l.c.role, Follower)
 }
 
-// If one side has the longer log and the other the higher term, they end up with a leader that has the longer log,
-// because a refusal carries the term.
+// If one side has the longer log and the other the higher term, they end up with a leader that has
+// the longer log, because a refusal carries the term.
 func TestLongLogAndHighTermFindEachOther(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		c := newTestCluster(t, seed, 4)
@@ -228,8 +229,9 @@ func TestCandidateWithShortLogWaits(t *testing.T) {
 	want(t, "deadline", l.c.election.deadline, before.Add(testTimeouts))
 }
 
-// A node that does not know the vote mode takes only steps that both modes allow. After voting for the greater node of
-// a term it must not follow the lesser one, because that vote did not consider the lesser one's entries.
+// A node that does not know the vote mode takes only steps that both modes allow. After voting for
+// the greater node of a term it must not follow the lesser one, because that vote did not consider
+// the lesser one's entries.
 func TestUninitializedNodeIsSafeInBothModes(t *testing.T) {
 	l := open(t, 1, codec.LogState{})
 	want(t, "vote", l.only(l.voteRequest(asked(1, 3), first).AfterFlush).Status, codec.StatusOK)
@@ -240,8 +242,8 @@ func TestUninitializedNodeIsSafeInBothModes(t *testing.T) {
 	want(t, "greater leader", l.only(l.heartbeat(won(1, 3), codec.LogID{}, 0).AfterFlush).Status, codec.StatusOK)
 }
 
-// With one leader per term, the lesser leader of the previous test would be refused forever, so it moves to a higher
-// term.
+// With one leader per term, the lesser leader of the previous test would be refused forever, so it
+// moves to a higher term.
 func TestLeaderRefusedByUninitializedNodeTakesAGreaterTerm(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.lead(2)
@@ -297,7 +299,8 @@ func TestSingleVoter(t *testing.T) {
 	want(t, "deadline in the future", l.wait(time.Hour).Deadline > l.now, true)
 }
 
-// A granted vote that ignored a lease because of a transfer ends that lease, which its leader has given up.
+// A granted vote that ignored a lease because of a transfer ends that lease, which its leader has
+// given up.
 func TestGrantEndsTheLease(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.heartbeat(won(2, 2), first, 0)
@@ -307,7 +310,8 @@ func TestGrantEndsTheLease(t *testing.T) {
 	want(t, "another one", l.only(l.voteRequest(asked(4, 2), first).AfterFlush).Status, codec.StatusOK)
 }
 
-// A resumed leader ignores answers to an earlier life under the same vote: they neither extend nor end its leadership.
+// A resumed leader ignores answers to an earlier life under the same vote: they neither extend nor
+// end its leadership.
 func TestAnswersToAnEarlierLifeCountForNothing(t *testing.T) {
 	cfg, st := testConfig(1), logOf(won(3, 1), testMembership(one, 3), by(3, 1))
 	cfg.RestoreLeader, st.CleanClose = true, true

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// The consensus core with a minimal log, transport, clock and state machine. Three nodes start in one goroutine, a
-// fourth joins, and the leader is stopped and restarted.
+// The consensus core with a minimal log, transport, clock and state machine. Three nodes start in
+// one goroutine, a fourth joins, and the leader is stopped and restarted.
 func Example() {
 	g := &group{}
 	for id := range codec.NodeID(4) {
@@ -19,7 +19,8 @@ func Example() {
 		m.open()
 	}
 
-	// One node is initialized with the membership and wins the first election. The others learn the membership from it.
+	// One node is initialized with the membership and wins the first election. The others learn the
+	// membership from it.
 	first := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
 	g.members[0].step(consensus.Input{Kind: consensus.InputInitialize, Membership: &first}, codec.Frame{})
 	g.run(time.Second)
@@ -34,8 +35,8 @@ func Example() {
 	g.run(time.Second)
 	g.show("four nodes")
 
-	// The leader stops and another one is elected. After its restart the old leader applies its log again and catches
-	// up.
+	// The leader stops and another one is elected. After its restart the old leader applies its log
+	// again and catches up.
 	stopped := g.leader()
 	stopped.core = nil
 	g.run(2 * time.Second)
@@ -102,7 +103,8 @@ func (m *member) propose(words ...string) {
 	m.step(consensus.Input{Kind: consensus.InputPropose, Frame: codec.FrameMeta{Count: uint32(len(words)), Size: 100}}, codec.Frame{}, words...)
 }
 
-// step runs one input and carries out the output. came is the frame of an append, words are proposed commands.
+// step runs one input and carries out the output. came is the frame of an append, words are
+// proposed commands.
 func (m *member) step(in consensus.Input, came codec.Frame, words ...string) {
 	m.core.Step(m.group.now, &in, &m.out)
 	if m.out.Fatal != nil || m.out.Refused {

@@ -68,7 +68,8 @@ func TestConflictInsideAFrame(t *testing.T) {
 	want(t, "frame beyond the end", ok, false)
 }
 
-// A late completion proves nothing about overwritten entries, but still counts for the remaining ones.
+// A late completion proves nothing about overwritten entries, but still counts for the remaining
+// ones.
 func TestLateCompletionOfOverwrittenEntries(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.frame(won(2, 3), first, by(2, 3), 4, 0)       // write 1: 2..5
@@ -85,8 +86,8 @@ func TestLateCompletionOfOverwrittenEntries(t *testing.T) {
 	want(t, "after write 4", flushed(4), at(3, 2, 8))
 }
 
-// A heartbeat's commit index applies only to entries verified against this leader, since another entry may be at that
-// index here.
+// A heartbeat's commit index applies only to entries verified against this leader, since another
+// entry may be at that index here.
 func TestCommitIsBoundedByWhatIsVerified(t *testing.T) {
 	l := openOf(t, 1, one, won(1, 3), repeat(by(1, 3), 9)...) // 2..10, none verified by the next leader
 	vote := won(2, 2)
@@ -120,7 +121,8 @@ func TestAckIsBoundedByWhatIsVerified(t *testing.T) {
 	want(t, "vote", m.Vote, won(2, 2))
 }
 
-// A message that depends on an earlier pending write is sent once that completes, and only the newest of several.
+// A message that depends on an earlier pending write is sent once that completes, and only the
+// newest of several.
 func TestPromisesWaitForEarlierWrites(t *testing.T) {
 	l := openOf(t, 1, one, won(2, 2))
 	l.frame(won(2, 2), first, by(2, 2), 3, 0)
@@ -140,7 +142,8 @@ func TestPromisesWaitForEarlierWrites(t *testing.T) {
 	want(t, "repeated grant", l.only(l.voteRequest(asked(3, 3), at(2, 2, 9)).Now).Vote, asked(3, 3))
 }
 
-// All answers to a leader, including conflicts and heartbeat replies, wait until the vote for it is durable.
+// All answers to a leader, including conflicts and heartbeat replies, wait until the vote for it is
+// durable.
 func TestAnswersWaitForTheVote(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	out := l.heartbeat(won(2, 2), first, 0)
@@ -184,7 +187,8 @@ func TestSavedCommitBeyondTheLog(t *testing.T) {
 	want(t, "commit of an empty log", open(t, 1, codec.LogState{Commit: 3}).c.Status().Commit, 0)
 }
 
-// A leader that contradicts a committed entry stops the node with an error, and its message has no effect.
+// A leader that contradicts a committed entry stops the node with an error, and its message has no
+// effect.
 func TestCommittedEntriesAreNeverCut(t *testing.T) {
 	st := logOf(won(2, 2), testMembership(one, 3), repeat(by(2, 2), 9)...)
 	st.Commit = 6

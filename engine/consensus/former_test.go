@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A member that returned without its log votes as if it still had that, and can't be elected before it has as much. Otherwise
-// voters that returned could elect a node that missed all later memberships, and the group would have two leaders.
+// A member that returned without its log votes as if it still had that, and can't be elected before
+// it has as much. Otherwise voters that returned could elect a node that missed all later
+// memberships, and the group would have two leaders.
 func TestReturnedMemberVotesByItsFormerLog(t *testing.T) {
 	t.Parallel()
 	former := at(5, 2, 40)

@@ -5,8 +5,8 @@ import (
 	"github.com/millrace/millrace/internal/blocks"
 )
 
-// frameRef is what the core stores per frame, in 16 bytes. The count follows from the next frame's start, the leader
-// from the log's runs.
+// frameRef is what the core stores per frame, in 16 bytes. The count follows from the next frame's
+// start, the leader from the log's runs.
 type frameRef struct {
 	first codec.Index
 	size  uint32

@@ -184,8 +184,9 @@ func (c *Core) peer2(id codec.NodeID) *progress {
 	return c.peer(id)
 }
 
-// FuzzStep feeds arbitrary inputs to a core, including hostile messages. The core must not panic (its invariants are
-// checked after each step), must commit only entries in its log, and must complete writes in order.
+// FuzzStep feeds arbitrary inputs to a core, including hostile messages. The core must not panic
+// (its invariants are checked after each step), must commit only entries in its log, and must
+// complete writes in order.
 func FuzzStep(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte("\x01\x05\x01\x01\x05\x01\x01\x02\x01\x01\x05"))
@@ -199,7 +200,8 @@ func FuzzStep(f *testing.F) {
 	f.Fuzz(anyInputs)
 }
 
-// TestRandomInputs runs the fuzz target on random bytes, which reach states that a small corpus does not.
+// TestRandomInputs runs the fuzz target on random bytes, which reach states that a small corpus
+// does not.
 func TestRandomInputs(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
 	b := make([]byte, 1500)

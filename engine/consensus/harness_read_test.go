@@ -5,7 +5,8 @@ import "time"
 // testRead is a pending read.
 type testRead struct {
 	at Instant
-	// floor is the highest committed index on any node when the read was requested. The read must see it.
+	// floor is the highest committed index on any node when the read was requested. The read must
+	// see it.
 	floor int
 }
 
@@ -16,8 +17,8 @@ func (c *testCluster) read(n *testNode, lease bool) {
 	c.step(n, &Input{Kind: InputRead, Token: c.nextToken, Lease: lease})
 }
 
-// answered checks the answer to a read. It must see everything committed on any node before the request, and with a
-// lease everything committed until now. Each read is answered once.
+// answered checks the answer to a read. It must see everything committed on any node before the
+// request, and with a lease everything committed until now. Each read is answered once.
 func (k *testChecker) answered(n *testNode, r *Read) {
 	asked, waits := n.reads[r.Token]
 	if !waits {

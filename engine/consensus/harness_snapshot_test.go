@@ -22,7 +22,8 @@ type testMove struct {
 	stream   uint64
 }
 
-// witness reports whether the node's own membership lists it as a witness, so that it applies nothing.
+// witness reports whether the node's own membership lists it as a witness, so that it applies
+// nothing.
 func (n *testNode) witness() bool { return n.core.members.isWitness(n.core.members.self) }
 
 func (n *testNode) newest() *testSnapshot {
@@ -32,7 +33,8 @@ func (n *testNode) newest() *testSnapshot {
 	return &n.snapshots[len(n.snapshots)-1]
 }
 
-// restore loads the newest snapshot into a node's state machine, if the log has the entries after it.
+// restore loads the newest snapshot into a node's state machine, if the log has the entries after
+// it.
 func (n *testNode) restore(st *codec.LogState) {
 	n.applied, n.state, n.moves = 0, 0, map[codec.NodeID]*testMove{}
 	if s := n.newest(); s.base.ID.Index >= st.Base.ID.Index {
@@ -89,7 +91,8 @@ func (n *testNode) keepSnapshot(s testSnapshot) {
 	slices.SortFunc(n.snapshots, func(a, b testSnapshot) int { return int(a.base.ID.Index) - int(b.base.ID.Index) })
 }
 
-// moveSnapshot starts a snapshot transfer for a leader. A running transfer continues under the new stream number.
+// moveSnapshot starts a snapshot transfer for a leader. A running transfer continues under the new
+// stream number.
 func (c *testCluster) moveSnapshot(n *testNode, s SnapshotSend) {
 	c.note("%d: asks for a snapshot for node %d, of entry %d at least, stream %d", n.id, s.To, s.AtLeast, s.Stream)
 	if m := n.moves[s.To]; m != nil && m.snapshot.base.ID.Index >= s.AtLeast {

@@ -156,7 +156,8 @@ func (c *testCluster) deliver(p testPacket) {
 	}
 }
 
-// encodeAndDecode encodes and decodes a message, so that every message sent is checked to survive the wire.
+// encodeAndDecode encodes and decodes a message, so that every message sent is checked to survive
+// the wire.
 func (c *testCluster) encodeAndDecode(m *codec.Message) codec.Message {
 	read, _, err := codec.ReadMessage(codec.AppendMessage(nil, m, 0), codec.MessageHeaderSize)
 	if err != nil || read.Message != *m {

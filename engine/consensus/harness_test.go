@@ -19,7 +19,8 @@ const (
 	testTimeouts  = 300 * ms
 )
 
-// testConfig is the default configuration of the tests. It has no pre-votes; tests of them switch them on.
+// testConfig is the default configuration of the tests. It has no pre-votes; tests of them switch
+// them on.
 func testConfig(node codec.NodeID) Config {
 	return Config{
 		Node:               node,
@@ -160,14 +161,15 @@ type testCluster struct {
 
 	// network, unless nil, handles every packet instead of delay and duplicate.
 	network func(p testPacket)
-	// delay returns the latency of a packet and whether it arrives. If nil, packets arrive at once and in order.
+	// delay returns the latency of a packet and whether it arrives. If nil, packets arrive at once
+	// and in order.
 	delay func(p *testPacket) (time.Duration, bool)
 	// duplicate reports whether a packet arrives twice.
 	duplicate func() bool
 	// flushDelay returns the duration of a flush, 0 if nil.
 	flushDelay func(*testNode) time.Duration
-	// snapshotDelay returns the duration of a snapshot transfer and whether it succeeds. If nil, transfers don't
-	// progress.
+	// snapshotDelay returns the duration of a snapshot transfer and whether it succeeds. If nil,
+	// transfers don't progress.
 	snapshotDelay func() (time.Duration, bool)
 	config        func(codec.NodeID) Config
 	check         *testChecker
@@ -277,7 +279,8 @@ func (c *testCluster) next() (*testNode, Instant) {
 	return first, deadline
 }
 
-// run processes events until d has passed or stop, called after each event, returns true. It reports whether stop did.
+// run processes events until d has passed or stop, called after each event, returns true. It
+// reports whether stop did.
 func (c *testCluster) run(d time.Duration, stop func() bool) bool {
 	end := c.now.Add(d)
 	for {

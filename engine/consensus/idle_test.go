@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestIdle follows two frames through a leader of three: only the confirmation that commits one can't wait.
+// TestIdle follows two frames through a leader of three: only the confirmation that commits one
+// can't wait.
 func TestIdle(t *testing.T) {
 	l := openOf(t, 1, codec.SeveralLeadersPerTerm, codec.Vote{})
 	want(t, "a follower", l.c.Idle(), Idle{})

@@ -175,8 +175,8 @@ func TestDispatchTables(t *testing.T) {
 	}
 }
 
-// A node without a membership follows the second leader of a term, because only modes with several leaders have one. It
-// still grants nothing that either mode forbids, and its vote never goes back.
+// A node without a membership follows the second leader of a term, because only modes with several
+// leaders have one. It still grants nothing that either mode forbids, and its vote never goes back.
 func TestSecondLeaderOfATermWithoutMembership(t *testing.T) {
 	l := open(t, 4, codec.LogState{})
 	l.heartbeat(won(2, 1), codec.LogID{}, 0)

@@ -22,8 +22,8 @@ func (s *stateBefore) take(c *Core) {
 	}
 }
 
-// checkInvariants panics if a step left a state that no input may cause. These checks cost a few comparisons per peer
-// and always run. The build tag "invariants" adds a check of the whole state.
+// checkInvariants panics if a step left a state that no input may cause. These checks cost a few
+// comparisons per peer and always run. The build tag "invariants" adds a check of the whole state.
 func (c *Core) checkInvariants() {
 	b := &c.before
 	last := c.log.last.Index

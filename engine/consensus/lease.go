@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// leaseRuns reports whether an established leader is protected from a candidate (thesis 4.2.3): a leader heard less
-// than ElectionTimeoutMin ago, or this node itself while a write quorum answers it. A leader that stepped down may
-// campaign against its own lease.
+// leaseRuns reports whether an established leader is protected from a candidate (thesis 4.2.3): a
+// leader heard less than ElectionTimeoutMin ago, or this node itself while a write quorum answers
+// it. A leader that stepped down may campaign against its own lease.
 func (c *Core) leaseRuns(candidate codec.NodeID) bool {
 	if c.role == Leader {
 		return !c.leaseWaived() && c.now < c.quorumAnswered().Add(c.cfg.ElectionTimeoutMin)
@@ -17,8 +17,8 @@ func (c *Core) leaseRuns(candidate codec.NodeID) bool {
 	return c.now < c.election.leaseEnd && !ownsLease
 }
 
-// leaseWaived reports whether this leader has given up its lease: a peer that it asked to campaign may still do so,
-// with votes that ignore leases.
+// leaseWaived reports whether this leader has given up its lease: a peer that it asked to campaign
+// may still do so, with votes that ignore leases.
 func (c *Core) leaseWaived() bool {
 	for i := range c.lead.peers {
 		if c.lead.peers[i].campaignRequest != 0 {
@@ -28,9 +28,9 @@ func (c *Core) leaseWaived() bool {
 	return c.lead.leaseWaived
 }
 
-// quorumAnswered returns when the newest message answered by a write quorum was sent, but at least when this node
-// became leader or the membership changed. Those two are enough to refuse votes and keep leading, but not to serve
-// reads.
+// quorumAnswered returns when the newest message answered by a write quorum was sent, but at least
+// when this node became leader or the membership changed. Those two are enough to refuse votes and
+// keep leading, but not to serve reads.
 func (c *Core) quorumAnswered() Instant {
 	l := &c.lead
 	for i := range l.peers {
@@ -42,13 +42,14 @@ func (c *Core) quorumAnswered() Instant {
 	return max(l.since, l.changed, reached(&c.members, l.answered, l.answeredScratch))
 }
 
-// checkQuorum steps down when no write quorum has answered for ElectionTimeoutMin (thesis 6.2). Such a leader can
-// commit nothing, and its heartbeats would stop followers from electing another. A process that was frozen or starved
-// first gets time to read the waiting answers, once per answered quorum. It returns false if the leadership ended.
+// checkQuorum steps down when no write quorum has answered for ElectionTimeoutMin (thesis 6.2).
+// Such a leader can commit nothing, and its heartbeats would stop followers from electing another.
+// A process that was frozen or starved first gets time to read the waiting answers, once per
+// answered quorum. It returns false if the leadership ended.
 //
-// If only one node can reach a majority, this lets it win within about two maximum timeouts, or several more without
-// pre-votes. It can't win while it lacks entries that a majority of the others has and the old leader is gone too. Raft
-// has no remedy for that until another link works.
+// If only one node can reach a majority, this lets it win within about two maximum timeouts, or
+// several more without pre-votes. It can't win while it lacks entries that a majority of the others
+// has and the old leader is gone too. Raft has no remedy for that until another link works.
 func (c *Core) checkQuorum() bool {
 	l := &c.lead
 	wasPaused := c.now > c.due && time.Duration(c.now-c.due) > c.cfg.HeartbeatInterval
@@ -70,7 +71,8 @@ func (c *Core) checkQuorum() bool {
 	return false
 }
 
-// diskStalledFor returns how long the disk has made no progress with pending writes, 0 if there are none.
+// diskStalledFor returns how long the disk has made no progress with pending writes, 0 if there are
+// none.
 func (c *Core) diskStalledFor() time.Duration {
 	if c.flushedSeq == c.seq {
 		return 0
@@ -78,8 +80,9 @@ func (c *Core) diskStalledFor() time.Duration {
 	return time.Duration(c.now - c.waitingSince)
 }
 
-// checkDisk steps down when this leader's disk hangs. The others could still commit with their copies, but a node that
-// can't write should not decide for them. It returns false if the leadership ended.
+// checkDisk steps down when this leader's disk hangs. The others could still commit with their
+// copies, but a node that can't write should not decide for them. It returns false if the
+// leadership ended.
 func (c *Core) checkDisk() bool {
 	if c.cfg.DiskStallTimeout == 0 || c.diskStalledFor() < c.cfg.DiskStallTimeout {
 		return true
@@ -96,8 +99,8 @@ func (c *Core) diskDeadline() Instant {
 	return c.waitingSince.Add(c.cfg.DiskStallTimeout)
 }
 
-// forgetLeader drops the lease of the leader that this node follows, because the caller knows that the leader is gone.
-// If it is not, its next message restores the lease.
+// forgetLeader drops the lease of the leader that this node follows, because the caller knows that
+// the leader is gone. If it is not, its next message restores the lease.
 func (c *Core) forgetLeader(*Input) {
 	if c.cfg.LeaseReads {
 		c.refuse(ErrLeaseReads)

@@ -2,34 +2,39 @@ package consensus
 
 import "time"
 
-// A leader with a valid lease answers reads at once: no other node can have been elected, so it knows every committed
-// entry. Leases depend on clocks, so they are off unless [Config.LeaseReads] is set.
+// A leader with a valid lease answers reads at once: no other node can have been elected, so it
+// knows every committed entry. Leases depend on clocks, so they are off unless [Config.LeaseReads]
+// is set.
 //
-// A follower that hears its leader refuses other candidates for ElectionTimeoutMin from the arrival of the message. The
-// leader counts from the message's stamp, which is earlier. Let the clock rates of two nodes differ by at most a
-// fraction d ([Config.ClockDriftMax] in millionths): while one clock advances by T, any other advances by at least
-// T(1-d). Until the leader's clock has advanced by ElectionTimeoutMin(1-d) since the stamp, the follower's has advanced
-// by less than ElectionTimeoutMin. The lease therefore lasts until
+// A follower that hears its leader refuses other candidates for ElectionTimeoutMin from the arrival
+// of the message. The leader counts from the message's stamp, which is earlier. Let the clock rates
+// of two nodes differ by at most a fraction d ([Config.ClockDriftMax] in millionths): while one
+// clock advances by T, any other advances by at least T(1-d). Until the leader's clock has advanced
+// by ElectionTimeoutMin(1-d) since the stamp, the follower's has advanced by less than
+// ElectionTimeoutMin. The lease therefore lasts until
 //
 //	the stamp that a write quorum has answered + ElectionTimeoutMin - ElectionTimeoutMin x d
 //
-// and during it every election quorum contains a voter that refuses other candidates. This requires that every member
-// has at least this node's ElectionTimeoutMin, that none forgets its leader (a node with LeaseReads refuses to; with
-// [Config.LeaseKeepers], only members that have promised both count), that
-// clocks advance while a machine sleeps, and that the instant of a step is never before the arrival of its input.
-// Two clocks whose rates are off by a fraction e in opposite directions differ by d = 1 - (1-e)/(1+e), just below 2e.
+// and during it every election quorum contains a voter that refuses other candidates. This requires
+// that every member has at least this node's ElectionTimeoutMin, that none forgets its leader (a
+// node with LeaseReads refuses to; with [Config.LeaseKeepers], only members that have promised both
+// count), that clocks advance while a machine sleeps, and that the instant of a step is never
+// before the arrival of its input. Two clocks whose rates are off by a fraction e in opposite
+// directions differ by d = 1 - (1-e)/(1+e), just below 2e.
 //
 // There is no lease
 //
-//   - before the leader has committed an entry of its own, because it may not know every committed entry;
-//   - while a peer that was asked to campaign may still do so, with votes that ignore leases (thesis 3.10);
+//   - before the leader has committed an entry of its own, because it may not know every committed
+//     entry;
+//   - while a peer that was asked to campaign may still do so, with votes that ignore leases
+//     (thesis 3.10);
 //   - after a membership change, until a quorum of the new membership has answered a later message.
 //
-// A lease is a statement about the present. A process can pause for any time between the check and the read, so a
-// reader must check the lease again after reading the state machine.
+// A lease is a statement about the present. A process can pause for any time between the check and
+// the read, so a reader must check the lease again after reading the state machine.
 
-// leaseUntil returns the exclusive end of this leader's lease: 0 without a lease, [Never] if the leader is a quorum by
-// itself.
+// leaseUntil returns the exclusive end of this leader's lease: 0 without a lease, [Never] if the
+// leader is a quorum by itself.
 func (c *Core) leaseUntil() Instant {
 	l := &c.lead
 	if c.role != Leader || !c.cfg.LeaseReads || c.commit < l.first || c.leaseWaived() {
@@ -66,9 +71,10 @@ func (c *Core) noteLeaseKeeper(in *Input) {
 	}
 }
 
-// ClockDriftDefault is a [Config.ClockDriftMax] that holds while the clocks of two Linux machines are corrected in opposite
-// directions. NTP clients change the rate of the clock to remove an error, and the kernel lets them change it by 10 %:
-// 1 - 0.9/1.1 is 182,000 millionths. chrony uses up to 8.3 % by default.
+// ClockDriftDefault is a [Config.ClockDriftMax] that holds while the clocks of two Linux machines
+// are corrected in opposite directions. NTP clients change the rate of the clock to remove an
+// error, and the kernel lets them change it by 10 %: 1 - 0.9/1.1 is 182,000 millionths. chrony uses
+// up to 8.3 % by default.
 const ClockDriftDefault = 200_000
 
 func leaseLength(cfg *Config) time.Duration {

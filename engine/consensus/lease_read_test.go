@@ -10,7 +10,8 @@ import (
 
 const testDrift = 100_000 // 10 %
 
-// leadByLease makes node 1 the leader with leases. Everything is committed, and no answer has arrived for a while.
+// leadByLease makes node 1 the leader with leases. Everything is committed, and no answer has
+// arrived for a while.
 func leadByLease(t *testing.T, m *codec.Membership) *testCore {
 	t.Helper()
 	cfg := testConfig(1)
@@ -37,8 +38,8 @@ func (l *testCore) leaseRead(token uint64) bool {
 	return true
 }
 
-// A lease lasts for the election timeout less the drift, counted from when the message that a quorum answered was sent
-// (Q5).
+// A lease lasts for the election timeout less the drift, counted from when the message that a
+// quorum answered was sent (Q5).
 func TestLeaseRead(t *testing.T) {
 	l := leadByLease(t, testMembership(one, 3))
 	sent := l.now
@@ -56,7 +57,8 @@ func TestLeaseRead(t *testing.T) {
 	want(t, "and the lease runs again", l.c.Status().LeaseUntil, l.now.Add(testTimeout*9/10))
 }
 
-// A follower's promise outlasts the leader's lease if the clocks drift as far apart as allowed, and not by much.
+// A follower's promise outlasts the leader's lease if the clocks drift as far apart as allowed, and
+// not by much.
 func TestLeaseLengthAgainstDrift(t *testing.T) {
 	for _, drift := range []int{1, 3, 100, 1000, 99_999, 100_000, 333_333, driftParts/2 - 1} {
 		for _, timeout := range []time.Duration{2, 999_999, 1_000_001, 150 * ms, 7*time.Second + 13, timeoutMax - 1} {
@@ -93,7 +95,8 @@ func TestLeaseOfASingleNode(t *testing.T) {
 	want(t, "read", l.leaseRead(1), true)
 }
 
-// There is no lease before an entry of this leadership is committed, with LeaseReads off, or in another role.
+// There is no lease before an entry of this leadership is committed, with LeaseReads off, or in
+// another role.
 func TestNoLease(t *testing.T) {
 	l := leadByLease(t, testMembership(one, 3))
 	fresh := func() *testCore {
@@ -147,7 +150,8 @@ func TestNoLeaseAfterATransfer(t *testing.T) {
 	want(t, "once it will not", l.leaseRead(4), true)
 }
 
-// Q5: a membership change ends the lease until a quorum of the new membership has answered a later message.
+// Q5: a membership change ends the lease until a quorum of the new membership has answered a later
+// message.
 func TestNoLeaseAcrossAChange(t *testing.T) {
 	m := testMembership(one, 3)
 	l := leadByLease(t, m)
@@ -170,7 +174,8 @@ func TestNoLeaseAcrossAChange(t *testing.T) {
 	want(t, "by a quorum", l.leaseRead(5), true)
 }
 
-// With LeaseReads a node does not forget its leader, since others may be reading under that leader's lease.
+// With LeaseReads a node does not forget its leader, since others may be reading under that
+// leader's lease.
 func TestLeasesAreNotForgotten(t *testing.T) {
 	cfg := testConfig(1)
 	cfg.LeaseReads, cfg.ClockDriftMax = true, testDrift
@@ -186,7 +191,8 @@ func TestLeasesAreNotForgotten(t *testing.T) {
 	want(t, "elect", errors.Is(l.step(Input{Kind: InputElect}).Reason, ErrMayNotCampaign), true)
 }
 
-// A follower keeps its promise from the arrival of a message to the last instant, even across a restart and a snapshot.
+// A follower keeps its promise from the arrival of a message to the last instant, even across a
+// restart and a snapshot.
 func TestPromiseOfAFollower(t *testing.T) {
 	refuses := func(l *testCore) bool {
 		return l.only(l.voteRequest(asked(l.c.vote.Leader.Term+1, 3), at(1, 2, 99)).Now).Status == codec.StatusRefused

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A leader asks a peer to campaign, abandons the transfer and removes the peer. The peer may still obey the request,
-// and no later answer can prove otherwise, so the lease is lost.
+// A leader asks a peer to campaign, abandons the transfer and removes the peer. The peer may still
+// obey the request, and no later answer can prove otherwise, so the lease is lost.
 func TestLeaseIsLostWithRemovedTransferTarget(t *testing.T) {
 	l := leading(t, nil)
 	change := func(m *codec.Membership) {

@@ -38,8 +38,8 @@ func (m *modelLog) jump(base codec.LogID) {
 	}
 }
 
-// After any sequence of appends, truncations, purges, jumps and completions, every lookup in raftLog equals that in the
-// list.
+// After any sequence of appends, truncations, purges, jumps and completions, every lookup in
+// raftLog equals that in the list.
 func TestLogAgainstModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range testenv.Pick(60, 300) {

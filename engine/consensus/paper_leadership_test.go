@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Sections of the dissertation on keeping, transferring and regaining leadership: 3.7 to 3.10, 6.2, 9.6.
+// Sections of the dissertation on keeping, transferring and regaining leadership: 3.7 to 3.10, 6.2,
+// 9.6.
 
 func openAsking(t *testing.T, vote codec.Vote, leaders ...codec.LeaderID) *testCore {
 	t.Helper()
@@ -20,7 +21,8 @@ func openAsking(t *testing.T, vote codec.Vote, leaders ...codec.LeaderID) *testC
 	return &testCore{t: t, c: c, node: 1}
 }
 
-// Thesis 3.7: a request whose answer was lost is repeated. The repetition changes nothing and gets the same answer.
+// Thesis 3.7: a request whose answer was lost is repeated. The repetition changes nothing and gets
+// the same answer.
 func TestThesis37RepeatedRequestsChangeNothing(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	grant := l.only(l.voteRequest(asked(4, 2), first).AfterFlush)
@@ -48,7 +50,8 @@ func TestThesis38PersistedState(t *testing.T) {
 	c.start(other)
 	want(t, "log after a restart", other.core.Status().LastLog, held)
 	want(t, "vote after a restart", other.core.Status().Vote, vote)
-	// No message revealed what was not flushed; the checker verifies that. Check here that it is gone.
+	// No message revealed what was not flushed; the checker verifies that. Check here that it is
+	// gone.
 	other.stuck = true
 	c.propose(leader, 4)
 	c.settle()
@@ -59,8 +62,8 @@ func TestThesis38PersistedState(t *testing.T) {
 	want(t, "log after a crash", other.core.Status().LastLog, held)
 }
 
-// Thesis 3.9: while latency is far below the election timeout, there are no unnecessary elections. If the leader fails,
-// the next one is elected within a few timeouts.
+// Thesis 3.9: while latency is far below the election timeout, there are no unnecessary elections.
+// If the leader fails, the next one is elected within a few timeouts.
 func TestThesis39Timing(t *testing.T) {
 	for seed := uint64(1); seed <= 5; seed++ {
 		c := newTestCluster(t, seed, 5)
@@ -84,8 +87,9 @@ func TestThesis39Timing(t *testing.T) {
 	}
 }
 
-// Thesis 3.10: the leader blocks proposals, brings the nearly complete log of the target up to date, and tells it to
-// campaign. The target does so at once and despite all leases, so the group has no leader for just one round trip.
+// Thesis 3.10: the leader blocks proposals, brings the nearly complete log of the target up to
+// date, and tells it to campaign. The target does so at once and despite all leases, so the group
+// has no leader for just one round trip.
 func TestThesis310Transfer(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		c := newTestCluster(t, seed, 5)
@@ -117,7 +121,8 @@ func TestThesis310Transfer(t *testing.T) {
 	}
 }
 
-// Thesis 3.10: the leader resumes proposals if the target does not take over within about an election timeout.
+// Thesis 3.10: the leader resumes proposals if the target does not take over within about an
+// election timeout.
 func TestThesis310TransferIsGivenUp(t *testing.T) {
 	l := leading(t, nil)
 	l.step(Input{Kind: InputTransfer, Peer: 2})
@@ -148,8 +153,8 @@ func TestThesis310TargetCatchesUpFirst(t *testing.T) {
 	want(t, "vote", request.Vote, l.c.vote)
 }
 
-// Thesis 6.2: a leader steps down if no majority has answered for the minimum election timeout, so that its clients
-// look for another one. A node that was frozen first reads the waiting answers.
+// Thesis 6.2: a leader steps down if no majority has answered for the minimum election timeout, so
+// that its clients look for another one. A node that was frozen first reads the waiting answers.
 func TestThesis62LeaderWithoutAQuorumStepsDown(t *testing.T) {
 	answer := func(l *testCore, peer codec.NodeID) {
 		l.hear(peer, codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote, Stamp: int64(l.now)})
@@ -185,7 +190,8 @@ func TestThesis62LeaderWithoutAQuorumStepsDown(t *testing.T) {
 	want(t, "role after a freeze and no answer", l.c.role, Follower)
 }
 
-// Thesis 9.6: a node asks whether it would win before it raises its term. The pre-vote writes nothing.
+// Thesis 9.6: a node asks whether it would win before it raises its term. The pre-vote writes
+// nothing.
 func TestThesis96PreVote(t *testing.T) {
 	l := openAsking(t, asked(4, 2), by(2, 3))
 	l.now = l.c.election.deadline

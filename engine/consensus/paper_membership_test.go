@@ -32,7 +32,8 @@ func configsAmong(n int, configs ...codec.VoterConfig) *codec.Membership {
 	return m
 }
 
-// decides reports whether set is a write quorum of every config. With majorities it is then an election quorum too.
+// decides reports whether set is a write quorum of every config. With majorities it is then an
+// election quorum too.
 func decides(m *codec.Membership, set []codec.NodeID) bool {
 	for i := range m.Configs {
 		var in []codec.NodeID
@@ -48,8 +49,8 @@ func decides(m *codec.Membership, set []codec.NodeID) bool {
 	return true
 }
 
-// Thesis 4.1: in no step of a change can two disjoint sets of nodes decide, one by the old membership and one by the
-// new. This tries every change among four nodes with every two sets.
+// Thesis 4.1: in no step of a change can two disjoint sets of nodes decide, one by the old
+// membership and one by the new. This tries every change among four nodes with every two sets.
 func TestThesis41NoTwoDisjointMajorities(t *testing.T) {
 	sets := subsets(4)
 	meet := func(a, b *codec.Membership) {
@@ -80,7 +81,8 @@ func TestThesis41NoTwoDisjointMajorities(t *testing.T) {
 	}
 }
 
-// Thesis 4.1: a node accepts requests of leaders and candidates outside its own membership, which may be out of date.
+// Thesis 4.1: a node accepts requests of leaders and candidates outside its own membership, which
+// may be out of date.
 func TestThesis41UnknownNodesAreServed(t *testing.T) {
 	l := openOf(t, 1, one, won(1, 2))
 	want(t, "append while another leader is heard", l.only(l.frame(won(2, 9), first, by(2, 9), 1, 0).Now).Status, codec.StatusRefused)
@@ -91,7 +93,8 @@ func TestThesis41UnknownNodesAreServed(t *testing.T) {
 	want(t, "grant", l.only(l.voteRequest(asked(2, 9), at(1, 2, 2)).AfterFlush).Status, codec.StatusOK)
 }
 
-// Thesis 4.2.1: a new server first catches up without a vote. A request to make it a voter before that is refused.
+// Thesis 4.2.1: a new server first catches up without a vote. A request to make it a voter before
+// that is refused.
 func TestThesis421NewServersCatchUpFirst(t *testing.T) {
 	c := newTestCluster(t, 1, 4)
 	for _, n := range c.nodes {
@@ -140,7 +143,8 @@ func TestThesis421NewServersCatchUpFirst(t *testing.T) {
 	want(t, "the new server's role", c.nodes[3].core.role, Follower)
 }
 
-// Thesis 4.2.1: an unreachable server never becomes a voter, and requesting it has no effect on the group.
+// Thesis 4.2.1: an unreachable server never becomes a voter, and requesting it has no effect on the
+// group.
 func TestThesis421UnreachableServerIsNoVoter(t *testing.T) {
 	c := newTestCluster(t, 1, 4)
 	c.startFirst(3, one)
@@ -157,8 +161,8 @@ func TestThesis421UnreachableServerIsNoVoter(t *testing.T) {
 	want(t, "voters", len(leader.core.Membership().Configs[0].Voters), 4)
 }
 
-// Thesis 4.2.2: a removed leader manages the group, without counting itself, until the change is committed, and then
-// steps down. The group has no leader only for as long as a transfer takes.
+// Thesis 4.2.2: a removed leader manages the group, without counting itself, until the change is
+// committed, and then steps down. The group has no leader only for as long as a transfer takes.
 func TestThesis422RemovedLeader(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		c := newTestCluster(t, seed, 3)
@@ -198,8 +202,9 @@ func TestThesis422RemovedLeader(t *testing.T) {
 	}
 }
 
-// Thesis 4.2.2, figure 4.6: a node outside its newest membership still campaigns while that is uncommitted, because it
-// may be the only electable node that has it. It does not count its own vote.
+// Thesis 4.2.2, figure 4.6: a node outside its newest membership still campaigns while that is
+// uncommitted, because it may be the only electable node that has it. It does not count its own
+// vote.
 func TestThesis422NodeOutsideItsNewestMembershipCampaigns(t *testing.T) {
 	l := demoted(t)
 	l.flush()
@@ -225,8 +230,8 @@ func TestThesis422NodeOutsideItsNewestMembershipCampaigns(t *testing.T) {
 	want(t, "elect", l.step(Input{Kind: InputElect}).Refused, true)
 }
 
-// Thesis 4.2.3: removed servers that don't know it campaign forever, with or without pre-vote, and never depose the
-// leader.
+// Thesis 4.2.3: removed servers that don't know it campaign forever, with or without pre-vote, and
+// never depose the leader.
 func TestThesis423RemovedServersDoNotDisrupt(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		c := newTestCluster(t, seed, 5)
@@ -257,7 +262,8 @@ func TestThesis423RemovedServersDoNotDisrupt(t *testing.T) {
 	}
 }
 
-// Thesis 4.3: in a joint membership commits, elections and the leader's quorum check need a majority of both sets.
+// Thesis 4.3: in a joint membership commits, elections and the leader's quorum check need a
+// majority of both sets.
 func TestThesis43JointNeedsBothMajorities(t *testing.T) {
 	m := configsAmong(5, codec.MajorityConfig(1, 2, 3), codec.MajorityConfig(3, 4, 5))
 	m.Transient = true
@@ -286,8 +292,8 @@ func TestThesis43JointNeedsBothMajorities(t *testing.T) {
 	}
 }
 
-// Thesis 4.3: one change can replace any set of voters by any other. The final leader completes it, whichever leader
-// began it. Without interruption it writes at most two memberships.
+// Thesis 4.3: one change can replace any set of voters by any other. The final leader completes it,
+// whichever leader began it. Without interruption it writes at most two memberships.
 func TestThesis43ArbitraryChanges(t *testing.T) {
 	for seed := uint64(1); seed <= testenv.Pick[uint64](4, 10); seed++ {
 		c := newTestCluster(t, seed, 5)

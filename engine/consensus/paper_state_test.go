@@ -31,8 +31,9 @@ func (c *testCluster) others(n *testNode) []*testNode {
 	return out
 }
 
-// Thesis 5.1: each server takes snapshots independently, of what it has applied. The log then begins after the
-// snapshot's last entry. Its log id and membership stay known for checking the next append.
+// Thesis 5.1: each server takes snapshots independently, of what it has applied. The log then
+// begins after the snapshot's last entry. Its log id and membership stay known for checking the
+// next append.
 func TestThesis51ServersCompactByThemselves(t *testing.T) {
 	c, l := snapshotCluster(t, 3)
 	for i, n := range c.nodes {
@@ -78,7 +79,8 @@ func TestThesis51RestartFromASnapshot(t *testing.T) {
 	want(t, "state", n.state, state)
 }
 
-// Thesis 5.1, 5.3: the leader sends its snapshot to a new server, and to a follower that needs purged entries.
+// Thesis 5.1, 5.3: the leader sends its snapshot to a new server, and to a follower that needs
+// purged entries.
 func TestThesis51SnapshotsForThoseBehind(t *testing.T) {
 	c, l := snapshotCluster(t, 3)
 	slow := c.others(l)[0]
@@ -108,8 +110,8 @@ func TestThesis51SnapshotsForThoseBehind(t *testing.T) {
 	want(t, "members of the new one", len(fresh.core.Membership().Nodes), 4)
 }
 
-// Raft 7 (thesis 5.1): a snapshot that contradicts the follower's log or extends beyond it replaces the log. If it
-// describes a prefix, later entries stay.
+// Raft 7 (thesis 5.1): a snapshot that contradicts the follower's log or extends beyond it replaces
+// the log. If it describes a prefix, later entries stay.
 func TestThesis51WhatASnapshotReplaces(t *testing.T) {
 	c, l := snapshotCluster(t, 3)
 	n := c.others(l)[0]
@@ -146,8 +148,8 @@ func TestThesis51WhatASnapshotReplaces(t *testing.T) {
 	want(t, "the whole log was replaced", l.core.log.base.Index >= next.core.log.base.Index, true)
 }
 
-// Thesis 5.2: a snapshot of an exact index is taken while later entries are committed and applied. It contains the
-// membership in force at that index.
+// Thesis 5.2: a snapshot of an exact index is taken while later entries are committed and applied.
+// It contains the membership in force at that index.
 func TestThesis52SnapshotsAreConcurrent(t *testing.T) {
 	c, l := snapshotCluster(t, 3)
 	index := l.applied
@@ -171,8 +173,8 @@ func TestThesis52SnapshotsAreConcurrent(t *testing.T) {
 	want(t, "effective membership", l.core.Status().MemberAt.Index, index+1)
 }
 
-// Thesis 5.3: a persistent state machine is its own snapshot. The log can be purged gradually as the state becomes
-// durable.
+// Thesis 5.3: a persistent state machine is its own snapshot. The log can be purged gradually as
+// the state becomes durable.
 func TestThesis53StateOnDisk(t *testing.T) {
 	c, l := snapshotCluster(t, 1)
 	for index := codec.Index(3); index+2 < l.core.commit; index += 4 {
@@ -186,8 +188,8 @@ func TestThesis53StateOnDisk(t *testing.T) {
 	}
 }
 
-// Thesis 6.4: a leader serves reads without writing, after a majority has answered, and with everything committed
-// before. A deposed leader that does not know it yet serves none.
+// Thesis 6.4: a leader serves reads without writing, after a majority has answered, and with
+// everything committed before. A deposed leader that does not know it yet serves none.
 func TestThesis64ReadsByReadIndex(t *testing.T) {
 	c, l := snapshotCluster(t, 5)
 	writes := l.core.seq
@@ -217,8 +219,8 @@ func TestThesis64ReadsOnFollowers(t *testing.T) {
 	want(t, "answered", c.check.counts.confirmed, 2)
 }
 
-// Thesis 6.4.1: a leader with a lease serves reads without sending messages. While clocks drift within the limit, no
-// other leader is elected during the lease.
+// Thesis 6.4.1: a leader with a lease serves reads without sending messages. While clocks drift
+// within the limit, no other leader is elected during the lease.
 func TestThesis641Leases(t *testing.T) {
 	for seed := range uint64(60) {
 		drift := []time.Duration{-100 * ms, 0, 100 * ms}[seed%3]
@@ -241,7 +243,8 @@ func TestThesis641Leases(t *testing.T) {
 		want(t, "answered", c.check.counts.byLease, 1)
 		want(t, "messages", sent, 0)
 
-		// When isolated, it serves reads until its lease ends, and no other leader is elected before.
+		// When isolated, it serves reads until its lease ends, and no other leader is elected
+		// before.
 		c.isolate(l.id)
 		until := l.core.Status().LeaseUntil
 		elected := c.run(20*testTimeouts, func() bool {

@@ -13,7 +13,8 @@ const (
 	several = codec.SeveralLeadersPerTerm
 )
 
-// Thesis 3.3 (Raft 5.1): a request with an old term is refused, and the refusal contains the newer vote.
+// Thesis 3.3 (Raft 5.1): a request with an old term is refused, and the refusal contains the newer
+// vote.
 func TestThesis33StaleTermIsRefused(t *testing.T) {
 	for _, vote := range []codec.Vote{asked(5, 2), won(5, 2)} {
 		l := openOf(t, 1, one, vote, by(1, 1))
@@ -32,7 +33,8 @@ func TestThesis33StaleTermIsRefused(t *testing.T) {
 	}
 }
 
-// Thesis 3.3 (Raft 5.1): a leader or candidate that sees a greater term in any message becomes a follower.
+// Thesis 3.3 (Raft 5.1): a leader or candidate that sees a greater term in any message becomes a
+// follower.
 func TestThesis33GreaterTermEndsLeadership(t *testing.T) {
 	seen := won(9, 3)
 	shows := map[string]func(*testCore){
@@ -68,8 +70,8 @@ func TestThesis33GreaterTermEndsLeadership(t *testing.T) {
 	}
 }
 
-// Thesis 3.4 (Raft 5.2): a follower that hears no leader campaigns in the next term, votes for itself and asks every
-// other voter.
+// Thesis 3.4 (Raft 5.2): a follower that hears no leader campaigns in the next term, votes for
+// itself and asks every other voter.
 func TestThesis34Campaign(t *testing.T) {
 	l := openOf(t, 1, one, asked(3, 2), by(1, 1))
 	l.wait(testTimeout - 1)
@@ -88,7 +90,8 @@ func TestThesis34Campaign(t *testing.T) {
 	}
 }
 
-// Thesis 3.4 (Raft 5.2): a candidate becomes leader with the votes of a majority, in clusters of any size.
+// Thesis 3.4 (Raft 5.2): a candidate becomes leader with the votes of a majority, in clusters of
+// any size.
 func TestThesis34MajorityElects(t *testing.T) {
 	for size := 1; size <= 7; size++ {
 		l := open(t, 1, logOf(codec.Vote{}, testMembership(one, size)))
@@ -104,7 +107,8 @@ func TestThesis34MajorityElects(t *testing.T) {
 	}
 }
 
-// Thesis 3.4 (Raft 5.2): with one leader per term a node votes at most once in a term, first come, first served.
+// Thesis 3.4 (Raft 5.2): with one leader per term a node votes at most once in a term, first come,
+// first served.
 func TestThesis34OneVotePerTerm(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	want(t, "first", l.only(l.voteRequest(asked(4, 2), first).AfterFlush).Status, codec.StatusOK)
@@ -114,8 +118,8 @@ func TestThesis34OneVotePerTerm(t *testing.T) {
 	want(t, "next term", l.only(l.voteRequest(asked(5, 3), first).AfterFlush).Status, codec.StatusOK)
 }
 
-// openraft's generalization: with several leaders per term a node may also vote for a greater node of the same term,
-// but never for a lesser one after it.
+// openraft's generalization: with several leaders per term a node may also vote for a greater node
+// of the same term, but never for a lesser one after it.
 func TestSeveralLeadersPerTermVoteInOrder(t *testing.T) {
 	l := openOf(t, 1, several, codec.Vote{})
 	want(t, "node 2", l.only(l.voteRequest(asked(4, 2), first).AfterFlush).Status, codec.StatusOK)
@@ -135,7 +139,8 @@ func TestThesis34CandidateFollowsLeaderOfItsTerm(t *testing.T) {
 	want(t, "leader", l.c.Status().Leader, 3)
 }
 
-// Thesis 3.4 (Raft 5.2): a split vote is followed by another election in a higher term, after a new random timeout.
+// Thesis 3.4 (Raft 5.2): a split vote is followed by another election in a higher term, after a new
+// random timeout.
 func TestThesis34SplitVote(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	timeouts := map[time.Duration]bool{}
@@ -153,8 +158,8 @@ func TestThesis34SplitVote(t *testing.T) {
 	want(t, "campaigns", l.c.Status().Elections, 50)
 }
 
-// Thesis 3.5 (Raft 5.3): a leader appends, sends in parallel and commits what a majority has. Followers learn the
-// commit index from the next message.
+// Thesis 3.5 (Raft 5.3): a leader appends, sends in parallel and commits what a majority has.
+// Followers learn the commit index from the next message.
 func TestThesis35Replication(t *testing.T) {
 	c := newTestCluster(t, 1, 5)
 	c.startAll(several)
@@ -177,8 +182,8 @@ func TestThesis35Replication(t *testing.T) {
 	}
 }
 
-// Thesis 3.5, figure 3.6 (Raft figure 7): a new leader makes every follower's log equal to its own, whatever it
-// contains. The logs of the figure follow the membership entry.
+// Thesis 3.5, figure 3.6 (Raft figure 7): a new leader makes every follower's log equal to its own,
+// whatever it contains. The logs of the figure follow the membership entry.
 func TestThesis35Figure36(t *testing.T) {
 	terms := [][]codec.Term{
 		{1, 1, 1, 4, 4, 5, 5, 6, 6, 6},       // the leader
@@ -225,8 +230,8 @@ func TestThesis35Figure36(t *testing.T) {
 	}
 }
 
-// Thesis 3.6.1 (Raft 5.4.1): a candidate gets votes only if its log is at least as up to date: a greater last leader,
-// or the same one and at least the same length.
+// Thesis 3.6.1 (Raft 5.4.1): a candidate gets votes only if its log is at least as up to date: a
+// greater last leader, or the same one and at least the same length.
 func TestThesis361ElectionRestriction(t *testing.T) {
 	mine := []codec.LeaderID{by(1, 1), by(3, 1), by(3, 1)} // last entry T3-N1-4
 	for _, test := range []struct {
@@ -250,8 +255,8 @@ func TestThesis361ElectionRestriction(t *testing.T) {
 	}
 }
 
-// Thesis 3.6.2, figure 3.7 (Raft figure 8): an entry of an older term on a majority is not committed by counting, but
-// only along with a later entry of the current leadership.
+// Thesis 3.6.2, figure 3.7 (Raft figure 8): an entry of an older term on a majority is not
+// committed by counting, but only along with a later entry of the current leadership.
 func TestThesis362Figure37(t *testing.T) {
 	l := open(t, 1, logOf(asked(3, 5), testMembership(one, 5), by(2, 1)))
 	l.lead(2, 3)
@@ -268,7 +273,8 @@ func TestThesis362Figure37(t *testing.T) {
 // With several leaders per term, 5.4.2 requires an entry of the leader's own term and node.
 func TestThesis362SameTermOtherLeader(t *testing.T) {
 	l := openOf(t, 3, several, won(4, 2), by(4, 2))
-	// Take over within term 4 (node 3 follows node 2). A campaign always uses a new term, so set the vote directly.
+	// Take over within term 4 (node 3 follows node 2). A campaign always uses a new term, so set
+	// the vote directly.
 	l.c.out = &l.out
 	l.c.setVote(asked(4, 3))
 	l.c.out = nil
@@ -280,7 +286,8 @@ func TestThesis362SameTermOtherLeader(t *testing.T) {
 	want(t, "commit", l.ack(1, codec.StatusOK, at(4, 3, 3)).Commit, 3)
 }
 
-// Thesis 6.4 (Raft 8): a leader starts its term with a blank entry and sends it to all peers at once.
+// Thesis 6.4 (Raft 8): a leader starts its term with a blank entry and sends it to all peers at
+// once.
 func TestThesis64BlankEntry(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	vote := l.campaign()
@@ -310,8 +317,8 @@ func TestThesis423LeaseRefusesVotes(t *testing.T) {
 	want(t, "status", l.only(out.AfterFlush).Status, codec.StatusOK)
 }
 
-// Thesis 10.2.1: the leader sends before its own disk has finished, and commits without it if a majority of others has
-// the entry.
+// Thesis 10.2.1: the leader sends before its own disk has finished, and commits without it if a
+// majority of others has the entry.
 func TestThesis1021LeaderDiskBesideNetwork(t *testing.T) {
 	l := openOf(t, 1, one, codec.Vote{})
 	l.lead(2)

@@ -8,8 +8,9 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// partiallyPartitioned returns five nodes under load whose network then fails partially. Only the returned centre reaches all nodes.
-// The others reach only the centre or, with bridge, also the node on their side.
+// partiallyPartitioned returns five nodes under load whose network then fails partially. Only the
+// returned centre reaches all nodes. The others reach only the centre or, with bridge, also the
+// node on their side.
 func partiallyPartitioned(t *testing.T, seed uint64, bridge bool) (c *testCluster, centre *testNode) {
 	c = newTestCluster(t, seed, 5)
 	c.config = asking
@@ -50,8 +51,9 @@ func asking(id codec.NodeID) Config {
 	return cfg
 }
 
-// The only node that connects the others becomes leader soon. So does a node that joins two halves, or a node on either
-// side. The old leader keeps sending entries to the nodes it reaches until it notices that it has no quorum.
+// The only node that connects the others becomes leader soon. So does a node that joins two halves,
+// or a node on either side. The old leader keeps sending entries to the nodes it reaches until it
+// notices that it has no quorum.
 func TestConnectingNodeLeadsSoon(t *testing.T) {
 	for _, bridge := range []bool{false, true} {
 		for seed := uint64(1); seed <= testenv.Pick[uint64](5, 20); seed++ {
@@ -68,8 +70,8 @@ func TestConnectingNodeLeadsSoon(t *testing.T) {
 	}
 }
 
-// A limit of Raft: a centre that lacks entries held by a majority of the others gets none of their votes, and none of
-// them reaches a majority. One more working link resolves it.
+// A limit of Raft: a centre that lacks entries held by a majority of the others gets none of their
+// votes, and none of them reaches a majority. One more working link resolves it.
 func TestCentreThatLacksEntriesCannotLead(t *testing.T) {
 	c := newTestCluster(t, 1, 5)
 	c.config = asking

@@ -2,22 +2,23 @@ package consensus
 
 import "github.com/millrace/millrace/codec"
 
-// Replication starts with an empty append, the probe. An acknowledgement gives the match, after which frames stream
-// within the window. A conflict carries a hint: the follower's greatest entry at or below the probed index whose leader
-// is not above the probed one. The leader applies the same rule to its own log, so each probe skips a whole leadership
-// (Raft 5.3; the idea is etcd/raft's). A gap, a failed connection or a stall starts a new stream with a probe at the
+// Replication starts with an empty append, the probe. An acknowledgement gives the match, after
+// which frames stream within the window. A conflict carries a hint: the follower's greatest entry
+// at or below the probed index whose leader is not above the probed one. The leader applies the
+// same rule to its own log, so each probe skips a whole leadership (Raft 5.3; the idea is
+// etcd/raft's). A gap, a failed connection or a stall starts a new stream with a probe at the
 // match. The answer shows how far the peer got, so nothing that arrived is sent twice.
 
-// probesByHint is the number of probes that use hints alone. Logs with many short alternating leaderships would need
-// one probe for each, so every later probe also halves the remaining range.
+// probesByHint is the number of probes that use hints alone. Logs with many short alternating
+// leaderships would need one probe for each, so every later probe also halves the remaining range.
 const probesByHint = 3
 
 // searchGap is the number of entries above the match that are resent rather than searched.
 const searchGap = 1024
 
-// handleConflict handles a peer that lacks the entry before the last append. It probes again at the highest entry that the
-// peer's hint and this log allow. Each probe is below the failed one, but never below the match, unless the peer may
-// have lost acknowledged entries.
+// handleConflict handles a peer that lacks the entry before the last append. It probes again at the
+// highest entry that the peer's hint and this log allow. Each probe is below the failed one, but
+// never below the match, unless the peer may have lost acknowledged entries.
 func (c *Core) handleConflict(p *progress, hint codec.LogID) {
 	top := hint.Index
 	switch p.state {
@@ -49,8 +50,9 @@ func (c *Core) handleConflict(p *progress, hint codec.LogID) {
 	c.breakStream(p, c.frameStart(guess+1))
 }
 
-// frameStart returns the first index of the frame that contains an index. Probes name the entry before it, because only
-// the end of a frame has a digest, by which a peer can tell that it has other entries under the same log IDs.
+// frameStart returns the first index of the frame that contains an index. Probes name the entry
+// before it, because only the end of a frame has a digest, by which a peer can tell that it has
+// other entries under the same log IDs.
 func (c *Core) frameStart(index codec.Index) codec.Index {
 	if index <= c.log.base.Index || index > c.log.last.Index {
 		return index
@@ -58,8 +60,8 @@ func (c *Core) frameStart(index codec.Index) codec.Index {
 	return c.log.frameAt(index).First
 }
 
-// handleConflictBelowBase handles a conflict below this log's base. If the peer also denies what it acknowledged, it is first
-// probed there.
+// handleConflictBelowBase handles a conflict below this log's base. If the peer also denies what it
+// acknowledged, it is first probed there.
 func (c *Core) handleConflictBelowBase(p *progress, hint codec.LogID) {
 	switch {
 	case hint.Index >= p.match:
@@ -82,12 +84,13 @@ func (c *Core) searchOn(p *progress) (next codec.Index, more bool) {
 	return next, next > p.match+1
 }
 
-// acceptReversion handles a peer that denies entries it had acknowledged: its disk lost them. Unless that is allowed, the peer
-// is lost. Its copies don't count towards commits, and it gets only periodic probes from this leader. If it is allowed,
-// the match is reset and the peer refilled.
+// acceptReversion handles a peer that denies entries it had acknowledged: its disk lost them.
+// Unless that is allowed, the peer is lost. Its copies don't count towards commits, and it gets
+// only periodic probes from this leader. If it is allowed, the match is reset and the peer
+// refilled.
 //
-// A new leader does not know the old match and would refill the peer. The handshake detects a wiped disk by the node's
-// incarnation.
+// A new leader does not know the old match and would refill the peer. The handshake detects a wiped
+// disk by the node's incarnation.
 func (c *Core) acceptReversion(p *progress) bool {
 	allowed := c.cfg.AllowLogReversion || p.mayRevert || c.isImport(p.match)
 	if !allowed {
@@ -115,10 +118,11 @@ func (c *Core) allowReversion(in *Input) {
 	}
 }
 
-// probeMissing handles a peer that acknowledges an entry of an older leader which this log lacks. A peer acknowledges
-// its committed entries without comparison, since every later leader must have them, so committed entries were lost. A
-// probe at that index, or at the end of this shorter log, shows the peer the contradiction, and it stops with
-// [ErrCommittedConflict]. Without it the two would repeat the same messages forever.
+// probeMissing handles a peer that acknowledges an entry of an older leader which this log lacks. A
+// peer acknowledges its committed entries without comparison, since every later leader must have
+// them, so committed entries were lost. A probe at that index, or at the end of this shorter log,
+// shows the peer the contradiction, and it stops with [ErrCommittedConflict]. Without it the two
+// would repeat the same messages forever.
 func (c *Core) probeMissing(p *progress, id codec.LogID) {
 	at := min(id.Index, c.log.last.Index)
 	ofOlderLeader := id.Leader.Compare(c.vote.Leader) < 0

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A purge removes whole frames up to the snapshot, and its record contains the membership in force there.
+// A purge removes whole frames up to the snapshot, and its record contains the membership in force
+// there.
 func TestPurge(t *testing.T) {
 	l := openOf(t, 1, one, won(1, 2))
 	for index := codec.Index(1); index < 30; index += 3 { // frames of three: 2..4, 5..7, ...

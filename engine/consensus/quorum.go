@@ -14,7 +14,8 @@ type QuorumUse uint8
 const (
 	// ElectionQuorum is a set of voters whose votes elect a leader.
 	ElectionQuorum QuorumUse = iota
-	// WriteQuorum is a set of voters whose copies commit an entry, and whose answers extend a lease.
+	// WriteQuorum is a set of voters whose copies commit an entry, and whose answers extend a
+	// lease.
 	WriteQuorum
 
 	quorumUses
@@ -31,7 +32,8 @@ func (u QuorumUse) String() string {
 	return fmt.Sprintf("QuorumUse(%d)", uint8(u))
 }
 
-// voterSet is one config of the effective membership, prepared for counting. Every quorum system has one of two forms:
+// voterSet is one config of the effective membership, prepared for counting. Every quorum system
+// has one of two forms:
 //
 //	groups    enough groups, each with enough members: hierarchical; majority and flexible have one group
 //	weights   members with enough total weight: weighted; the members are those of the only group
@@ -42,12 +44,13 @@ type voterSet struct {
 	need   [quorumUses]uint64 // number of groups, or total weight
 	// weights are those of the members, nil unless the system is weighted.
 	weights []uint64
-	// ranks orders the members, by their index in the group, by ascending value at the last count. The next count sorts
-	// it again, which is cheap because values change little in between.
+	// ranks orders the members, by their index in the group, by ascending value at the last count.
+	// The next count sorts it again, which is cheap because values change little in between.
 	ranks []int
 }
 
-// voterGroup is a group of members and how many of them form a quorum. need is unused in a weighted set.
+// voterGroup is a group of members and how many of them form a quorum. need is unused in a weighted
+// set.
 type voterGroup struct {
 	members []int
 	need    [quorumUses]int
@@ -212,8 +215,8 @@ func (s *voterSet) weightOf(has []bool) uint64 {
 	return sum
 }
 
-// reached returns the greatest value that a write quorum of every set has reached, or zero if there is no set. values
-// are by position; scratch must be as long.
+// reached returns the greatest value that a write quorum of every set has reached, or zero if there
+// is no set. values are by position; scratch must be as long.
 func reached[T cmp.Ordered](e *electorate, values, scratch []T) T {
 	var least T
 	for i := range e.sets {
@@ -224,8 +227,9 @@ func reached[T cmp.Ordered](e *electorate, values, scratch []T) T {
 	return least
 }
 
-// reachedBy returns the greatest value that a write quorum of one set has reached. If k members of a group form a
-// quorum, that is the k-th largest value in the group. The same rule then applies to the groups.
+// reachedBy returns the greatest value that a write quorum of one set has reached. If k members of
+// a group form a quorum, that is the k-th largest value in the group. The same rule then applies to
+// the groups.
 func reachedBy[T cmp.Ordered](s *voterSet, values, scratch []T) T {
 	switch {
 	case s.weights != nil:
@@ -234,8 +238,8 @@ func reachedBy[T cmp.Ordered](s *voterSet, values, scratch []T) T {
 		g := &s.groups[0]
 		return kthLargest(gather(values, g.members, scratch), g.need[WriteQuorum])
 	}
-	// What follows reuses scratch: the i-th group's result replaces scratch[i]. No group is empty, so the members of
-	// later groups fit behind it.
+	// What follows reuses scratch: the i-th group's result replaces scratch[i]. No group is empty,
+	// so the members of later groups fit behind it.
 	for i := range s.groups {
 		g := &s.groups[i]
 		scratch[i] = kthLargest(gather(values, g.members, scratch[i:]), g.need[WriteQuorum])

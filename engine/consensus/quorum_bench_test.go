@@ -73,8 +73,8 @@ func BenchmarkElected(b *testing.B) {
 	}
 }
 
-// BenchmarkProveQuorums measures the quorum check of a membership change. The last case is close to the worst: a
-// thousand voters with the maximum number of sums, none of which ends the search.
+// BenchmarkProveQuorums measures the quorum check of a membership change. The last case is close to
+// the worst: a thousand voters with the maximum number of sums, none of which ends the search.
 func BenchmarkProveQuorums(b *testing.B) {
 	even, total := heavyWeights(1024, 256), uint32(0)
 	for i := range even {

@@ -8,21 +8,24 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// ProveQuorums checks that a membership's quorum systems are safe. Each config is checked by itself, because each can
-// decide alone before or after a joint membership:
+// ProveQuorums checks that a membership's quorum systems are safe. Each config is checked by
+// itself, because each can decide alone before or after a joint membership:
 //
-//   - every election quorum must intersect every write quorum, so that a new leader has every committed entry;
-//   - with one leader per term, any two election quorums must intersect (with several, votes are ordered instead);
+//   - every election quorum must intersect every write quorum, so that a new leader has every
+//     committed entry;
+//   - with one leader per term, any two election quorums must intersect (with several, votes are
+//     ordered instead);
 //   - no write quorum may consist of witnesses only, so that a member stores each committed entry.
 //
-// A violation of the first two is an [IntersectionError], of the third a [WitnessQuorumError]; both include an example.
-// An invalid membership returns the error of [codec.Membership.Validate].
+// A violation of the first two is an [IntersectionError], of the third a [WitnessQuorumError]; both
+// include an example. An invalid membership returns the error of [codec.Membership.Validate].
 //
-// The check compares thresholds. It is exact except for weighted systems whose thresholds don't exceed the total
-// weight. Their quorums may still intersect (weights 4 4 4, thresholds 5 and 7), which is a subset sum problem. It is
-// solved as long as the weights have at most [weightSumsMax] distinct sums below the lower threshold, which always
-// holds for up to 16 voters, and for thresholds up to that number. Beyond that a safe system may be refused; thresholds
-// that together exceed the total weight avoid it.
+// The check compares thresholds. It is exact except for weighted systems whose thresholds don't
+// exceed the total weight. Their quorums may still intersect (weights 4 4 4, thresholds 5 and 7),
+// which is a subset sum problem. It is solved as long as the weights have at most [weightSumsMax]
+// distinct sums below the lower threshold, which always holds for up to 16 voters, and for
+// thresholds up to that number. Beyond that a safe system may be refused; thresholds that together
+// exceed the total weight avoid it.
 func ProveQuorums(m *codec.Membership) error {
 	if err := m.Validate(); err != nil {
 		return err
@@ -98,8 +101,8 @@ func (e *electorate) ids(marked []bool) []codec.NodeID {
 	return ids
 }
 
-// split returns members that form a quorum for the first use while the rest forms one for the second, or nil. undecided
-// says that there may be such a split.
+// split returns members that form a quorum for the first use while the rest forms one for the
+// second, or nil. undecided says that there may be such a split.
 func (s *voterSet) split(first, second QuorumUse) (members []int, undecided bool) {
 	if s.weights == nil {
 		return s.splitGroups(first, second), false
@@ -107,7 +110,8 @@ func (s *voterSet) split(first, second QuorumUse) (members []int, undecided bool
 	return s.splitWeights(first, second)
 }
 
-// splitWeights looks for members with enough weight for the lower threshold that leave enough for the higher one.
+// splitWeights looks for members with enough weight for the lower threshold that leave enough for
+// the higher one.
 func (s *voterSet) splitWeights(first, second QuorumUse) (members []int, undecided bool) {
 	total := uint64(0)
 	for _, w := range s.weights {
@@ -129,8 +133,8 @@ func (s *voterSet) splitWeights(first, second QuorumUse) (members []int, undecid
 	return members, false
 }
 
-// splitGroups counts groups. A group with enough members for both quorums counts for both; any other counts for one of
-// them. Groups share no voters, so each can be split by itself.
+// splitGroups counts groups. A group with enough members for both quorums counts for both; any
+// other counts for one of them. Groups share no voters, so each can be split by itself.
 func (s *voterSet) splitGroups(first, second QuorumUse) (members []int) {
 	room := func(g *voterGroup) bool { return g.need[first]+g.need[second] <= len(g.members) }
 	both := 0
@@ -157,7 +161,8 @@ func (s *voterSet) splitGroups(first, second QuorumUse) (members []int) {
 	return members
 }
 
-// weightSumsMax limits the sums kept by the check: a few megabytes, and a fraction of a second for a thousand voters.
+// weightSumsMax limits the sums kept by the check: a few megabytes, and a fraction of a second for
+// a thousand voters.
 const weightSumsMax = 1 << 16
 
 // weightSum is a sum of weights: the sum at index before plus the weight at index last.
@@ -166,8 +171,8 @@ type weightSum struct {
 	last, before int32
 }
 
-// subsetBetween returns the indexes of weights whose sum is from low to high, or nil. low is above 0. undecided says
-// that there were too many sums to check.
+// subsetBetween returns the indexes of weights whose sum is from low to high, or nil. low is
+// above 0. undecided says that there were too many sums to check.
 func subsetBetween(weights []uint64, low, high uint64) (chosen []int, undecided bool) {
 	order, rest := make([]int, len(weights)), uint64(0)
 	for i, w := range weights {
@@ -213,8 +218,8 @@ func subsetBetween(weights []uint64, low, high uint64) (chosen []int, undecided 
 	return nil, false
 }
 
-// subsetGreedy adds each weight that keeps the sum at or below high, heaviest first. It finds most easy solutions, even
-// with too many sums to enumerate.
+// subsetGreedy adds each weight that keeps the sum at or below high, heaviest first. It finds most
+// easy solutions, even with too many sums to enumerate.
 func subsetGreedy(weights []uint64, order []int, low, high uint64) (chosen []int) {
 	sum := uint64(0)
 	for _, i := range order {

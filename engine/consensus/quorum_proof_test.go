@@ -120,7 +120,8 @@ func TestQuorumProofErrorKeepsNothing(t *testing.T) {
 	want(t, "message", e.Error(), before)
 }
 
-// The subset search agrees with trying all subsets, for up to twelve weights, including zeros and repetitions.
+// The subset search agrees with trying all subsets, for up to twelve weights, including zeros and
+// repetitions.
 func TestQuorumWeightsAgainstAllSubsets(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 10))
 	found := 0
@@ -160,7 +161,8 @@ func subsetExists(weights []uint64, low, high uint64) bool {
 	return false
 }
 
-// sumsBetween reports whether places are distinct and their weights add up to a sum from low to high.
+// sumsBetween reports whether places are distinct and their weights add up to a sum from low to
+// high.
 func sumsBetween(weights []uint64, places []int, low, high uint64) bool {
 	sum, seen := uint64(0), map[int]bool{}
 	for _, i := range places {
@@ -170,8 +172,8 @@ func sumsBetween(weights []uint64, places []int, low, high uint64) bool {
 	return sum >= low && sum <= high && len(seen) == len(places)
 }
 
-// As documented at ProveQuorums, the check decides every system with up to 16 voters, and every one whose lower
-// threshold is at most weightSumsMax.
+// As documented at ProveQuorums, the check decides every system with up to 16 voters, and every one
+// whose lower threshold is at most weightSumsMax.
 func TestQuorumWeightsDecided(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
 	for range 30 {
@@ -195,8 +197,8 @@ func TestQuorumWeightsDecided(t *testing.T) {
 	}
 }
 
-// If the weights have too many sums, a system is refused without an example. Thresholds that exceed the total weight
-// are always accepted, and easily found quorums are still reported.
+// If the weights have too many sums, a system is refused without an example. Thresholds that exceed
+// the total weight are always accepted, and easily found quorums are still reported.
 func TestQuorumProofUndecided(t *testing.T) {
 	r := rand.New(rand.NewPCG(13, 14))
 	var weights []uint32

@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// A failing case prints its number. -quorum.first with -quorum.cases 1 runs it alone. Ten million cases:
+// A failing case prints its number. -quorum.first with -quorum.cases 1 runs it alone. Ten million
+// cases:
 //
 //	go test -timeout 0 ./engine/consensus -run Quorum -quorum.cases 10000000
 var (
@@ -25,8 +26,8 @@ var (
 // quorumNodesMax limits random memberships, because all subsets of members are tried.
 const quorumNodesMax = 8
 
-// randomMembership returns a membership of 1 to 3 random configs over up to eight nodes, including learners and
-// witnesses. About half of the systems are safe.
+// randomMembership returns a membership of 1 to 3 random configs over up to eight nodes, including
+// learners and witnesses. About half of the systems are safe.
 func randomMembership(r *rand.Rand) codec.Membership {
 	m := codec.Membership{Mode: several, Nodes: make([]codec.Node, 1+r.IntN(quorumNodesMax))}
 	if r.IntN(2) > 0 {
@@ -90,8 +91,8 @@ func randomSystem(r *rand.Rand, voters []codec.NodeID) codec.QuorumSystem {
 	return q
 }
 
-// randomThresholds returns two thresholds from 1 to most. Their sum is usually close to most, the border between safe
-// and unsafe.
+// randomThresholds returns two thresholds from 1 to most. Their sum is usually close to most, the
+// border between safe and unsafe.
 func randomThresholds(r *rand.Rand, most uint64) (election, write uint32) {
 	const kthLargest = 1<<32 - 1
 	a := 1 + r.Uint64N(min(most, kthLargest))
@@ -185,8 +186,8 @@ func (w *quorumCase) fill(m codec.Membership) {
 	}
 }
 
-// miss reports whether two quorums for these purposes are disjoint. A superset of a quorum is one too, so it suffices
-// to compare each subset with its complement.
+// miss reports whether two quorums for these purposes are disjoint. A superset of a quorum is one
+// too, so it suffices to compare each subset with its complement.
 func (w *quorumCase) miss(t *quorumTable, first, second QuorumUse) bool {
 	for s := range w.all + 1 {
 		if t[first][s] && t[second][w.all&^s] {
@@ -214,8 +215,8 @@ func (w *quorumCase) subsetOf(ids ...codec.NodeID) (s subset) {
 	return s
 }
 
-// Election results, reached values and the safety check agree with trying all subsets, for every quorum system and
-// joint memberships.
+// Election results, reached values and the safety check agree with trying all subsets, for every
+// quorum system and joint memberships.
 func TestQuorumAgainstAllSubsets(t *testing.T) {
 	var w quorumCase
 	refused := map[bool]int{}
@@ -253,7 +254,8 @@ func (w *quorumCase) checkCounting(r *rand.Rand) string {
 	if got, want := e.elected(granted), w.joint[ElectionQuorum][grants]; got != want {
 		return fmt.Sprintf("elected %v with votes %v, want %v", got, granted, want)
 	}
-	// A subset has reached its lowest value. The result is the highest of these among all write quorums.
+	// A subset has reached its lowest value. The result is the highest of these among all write
+	// quorums.
 	best := codec.Index(0)
 	var least [1 << quorumNodesMax]codec.Index
 	least[0] = codec.Index(limit)
@@ -275,8 +277,8 @@ func (w *quorumCase) checkCounting(r *rand.Rand) string {
 	return ""
 }
 
-// checkProof compares the result of the safety check with the tables: a membership is refused exactly if the tables
-// have an example, and the error contains a valid one.
+// checkProof compares the result of the safety check with the tables: a membership is refused
+// exactly if the tables have an example, and the error contains a valid one.
 func (w *quorumCase) checkProof(err error) string {
 	safe := true
 	for i := range w.tables {

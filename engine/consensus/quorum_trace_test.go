@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestQuorumPictures draws the entries and votes of each system in testdata/quorum, their result, and that of the
-// safety check in both vote modes. After a change run with -rewrite and review the diff. Input is one command in lines:
+// TestQuorumPictures draws the entries and votes of each system in testdata/quorum, their result,
+// and that of the safety check in both vote modes. After a change run with -rewrite and review the
+// diff. Input is one command in lines:
 //
 //	majority 1 2 3                                              a config; several lines are joint
 //	flexible 1 2 3 4 election=3 write=2
@@ -147,7 +148,8 @@ func (r *wordReader) config(kind string) codec.VoterConfig {
 	return c
 }
 
-// draw writes the configs, one line per member, and the result for each config and for all together.
+// draw writes the configs, one line per member, and the result for each config and for all
+// together.
 func (p *picture) draw(sb *strings.Builder) {
 	for i, c := range p.m.Configs {
 		fmt.Fprintf(sb, "%c: %v\n", 'a'+i, c)

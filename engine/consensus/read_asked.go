@@ -13,11 +13,11 @@ type askedRead struct {
 	done     bool // answered, waiting for earlier reads to be removed
 }
 
-// askedReads are the reads forwarded to the leader, oldest first. Each is sent once, and fails if no answer arrives in
-// time or the leader changes.
+// askedReads are the reads forwarded to the leader, oldest first. Each is sent once, and fails if
+// no answer arrives in time or the leader changes.
 //
-// On the wire a read has a number that this node never used before, in this life or an earlier one. Otherwise a late
-// answer from an earlier life could confirm a new read with an old index.
+// On the wire a read has a number that this node never used before, in this life or an earlier one.
+// Otherwise a late answer from an earlier life could confirm a new read with an old index.
 //
 // Owner: the [Core] it is part of.
 type askedReads struct {

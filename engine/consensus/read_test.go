@@ -25,8 +25,8 @@ func (l *testCore) beatAt(from codec.NodeID, stamp Instant) *Output {
 	})
 }
 
-// leadQuietly makes node 1 of five the leader. Everything is committed, and some time has passed since the last
-// message.
+// leadQuietly makes node 1 of five the leader. Everything is committed, and some time has passed
+// since the last message.
 func leadQuietly(t *testing.T, m *codec.Membership) *testCore {
 	t.Helper()
 	l := open(t, 1, logOf(won(1, 2), m))
@@ -40,8 +40,8 @@ func leadQuietly(t *testing.T, m *codec.Membership) *testCore {
 	return l
 }
 
-// A read is confirmed once a quorum has answered a message sent after the read arrived. Earlier messages don't count
-// (Q3).
+// A read is confirmed once a quorum has answered a message sent after the read arrived. Earlier
+// messages don't count (Q3).
 func TestReadIndex(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 5))
 	before := l.now
@@ -62,7 +62,8 @@ func TestReadIndex(t *testing.T) {
 	want(t, "once", len(l.beatAt(4, l.now).Reads), 0)
 }
 
-// A read gets heartbeats even beside an append, whose answer waits for a disk. That answer counts too.
+// A read gets heartbeats even beside an append, whose answer waits for a disk. That answer counts
+// too.
 func TestReadsOnABusyLeader(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	l.now++
@@ -132,8 +133,8 @@ func TestReadsShareRounds(t *testing.T) {
 	want(t, "waiting", l.c.reads.n, 0)
 }
 
-// Several steps may share an instant. A message sent earlier at that instant does not count for the read, and the
-// leader sends another one at the next instant.
+// Several steps may share an instant. A message sent earlier at that instant does not count for the
+// read, and the leader sends another one at the next instant.
 func TestReadsAtTheInstantOfWhatWasSentBefore(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	l.step(Input{Kind: InputHeartbeat})
@@ -151,7 +152,8 @@ func TestReadsAtTheInstantOfWhatWasSentBefore(t *testing.T) {
 	want(t, "deadline for the second", l.out.Deadline, l.now+1)
 }
 
-// Q1: a new leader does not know what is committed, so its reads wait until its first entry is applied.
+// Q1: a new leader does not know what is committed, so its reads wait until its first entry is
+// applied.
 func TestReadOnAFreshLeader(t *testing.T) {
 	l := openOf(t, 1, one, won(1, 2), by(1, 2), by(1, 2))
 	l.lead(2)
@@ -202,7 +204,8 @@ func TestReadOnASingleNode(t *testing.T) {
 	want(t, "index", l.answered(l.read(2)).Index, 3)
 }
 
-// When a leadership ends, its pending reads fail, including forwarded ones. No later answer confirms them.
+// When a leadership ends, its pending reads fail, including forwarded ones. No later answer
+// confirms them.
 func TestReadsAreLostWithTheLeadership(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	l.read(1)
@@ -227,7 +230,8 @@ func TestReadsAreLostWithTheLeadership(t *testing.T) {
 	want(t, "reason", l.answered(&l.out).Reason, ErrReadLost)
 }
 
-// A leader confirms the reads of other members and refuses those of unknown nodes. Other roles refuse all.
+// A leader confirms the reads of other members and refuses those of unknown nodes. Other roles
+// refuse all.
 func TestReadsOfPeers(t *testing.T) {
 	l := leadQuietly(t, testMembership(one, 3))
 	ask := codec.Message{Kind: codec.MessageRead, Vote: l.c.vote, Stream: 5, Stamp: 6}
@@ -284,8 +288,8 @@ func TestReadOnAFollower(t *testing.T) {
 	want(t, "late", len(l.hear(2, readReply(m, 9)).Reads), 0)
 }
 
-// Q2, Q7: a read fails if it is not answered in time or the leader changes. Later answers, or those to an earlier life,
-// confirm nothing.
+// Q2, Q7: a read fails if it is not answered in time or the leader changes. Later answers, or those
+// to an earlier life, confirm nothing.
 func TestReadOnAFollowerIsGivenUp(t *testing.T) {
 	l, m := followQuietly(t)
 	l.step(Input{Kind: InputSwitch, Switches: Switches{NoElections: true}})

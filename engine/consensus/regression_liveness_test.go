@@ -9,11 +9,13 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Groups that never elected a leader, each found by the simulator. See regression_test.go for other faults.
+// Groups that never elected a leader, each found by the simulator. See regression_test.go for other
+// faults.
 
-// lagging returns five nodes without pre-vote, of which 2 and 3 are down. Node 1 knows only the previous membership,
-// asks those two, and takes a new term with every timeout. Only node 5 can win: it has more entries than node 4, needs
-// the votes of both, and learns of node 1's terms only from refusals.
+// lagging returns five nodes without pre-vote, of which 2 and 3 are down. Node 1 knows only the
+// previous membership, asks those two, and takes a new term with every timeout. Only node 5 can
+// win: it has more entries than node 4, needs the votes of both, and learns of node 1's terms only
+// from refusals.
 func lagging(t *testing.T, seed uint64, mode codec.VoteMode, pre bool) *testCluster {
 	c := newTestCluster(t, seed, 5)
 	c.config = func(id codec.NodeID) Config {
@@ -47,7 +49,8 @@ func lagging(t *testing.T, seed uint64, mode codec.VoteMode, pre bool) *testClus
 	return c
 }
 
-// A voter that missed a membership change can't win, but could stay ahead of the terms of the node that can.
+// A voter that missed a membership change can't win, but could stay ahead of the terms of the node
+// that can.
 func TestLaggingVoterBlocksNoElection(t *testing.T) {
 	for _, mode := range []codec.VoteMode{one, several} {
 		for _, pre := range []bool{false, true} {
@@ -67,8 +70,8 @@ func TestLaggingVoterBlocksNoElection(t *testing.T) {
 	}
 }
 
-// A candidate refused only because a voter with a shorter log has a greater term retries soon. If there may be a leader
-// or an equally long log, it waits as usual.
+// A candidate refused only because a voter with a shorter log has a greater term retries soon. If
+// there may be a leader or an equally long log, it waits as usual.
 func TestCandidateRefusedForTermRetriesSoon(t *testing.T) {
 	last := at(1, 2, 3)
 	refusals := []struct {
@@ -135,8 +138,9 @@ func TestPriorityDelaysOnlyTheFirstCampaign(t *testing.T) {
 	within("after it led", 1)
 }
 
-// The voters of greater priority are dead, and a voter with missing entries has the shortest timeout. It would take
-// each next term before the nodes that wait for the dead ones have asked once.
+// The voters of greater priority are dead, and a voter with missing entries has the shortest
+// timeout. It would take each next term before the nodes that wait for the dead ones have asked
+// once.
 func TestDeadVotersOfGreaterPriorityAreNotWaitedFor(t *testing.T) {
 	for seed := range uint64(200) {
 		c := lagging(t, seed, one, false)
@@ -158,9 +162,9 @@ func TestDeadVotersOfGreaterPriorityAreNotWaitedFor(t *testing.T) {
 	}
 }
 
-// After a loss of committed entries, a follower acknowledged entries up to its commit index that the leader lacked,
-// while the leader's probes matched below. Both repeated themselves forever. Now the leader probes at the acknowledged
-// entry, and the follower sees the contradiction and stops.
+// After a loss of committed entries, a follower acknowledged entries up to its commit index that
+// the leader lacked, while the leader's probes matched below. Both repeated themselves forever. Now
+// the leader probes at the acknowledged entry, and the follower sees the contradiction and stops.
 func TestLostCommitEndsTheFollowerThatHasIt(t *testing.T) {
 	m := testMembership(one, 3)
 	kept := repeat(by(1, 1), 3)
@@ -193,9 +197,9 @@ func TestLostCommitEndsTheFollowerThatHasIt(t *testing.T) {
 	}
 }
 
-// stranded returns three voters, of which 2 is lost, and the learner 4. Only node 3 has the newest membership, which
-// needs node 4's vote. Node 4 has later entries from node 2's leadership, so it votes for neither of the others, and
-// node 3 does not vote for node 1.
+// stranded returns three voters, of which 2 is lost, and the learner 4. Only node 3 has the newest
+// membership, which needs node 4's vote. Node 4 has later entries from node 2's leadership, so it
+// votes for neither of the others, and node 3 does not vote for node 1.
 func stranded(t *testing.T, seed uint64, mode codec.VoteMode, pre bool) *testCluster {
 	c := newTestCluster(t, seed, 4)
 	c.config = func(id codec.NodeID) Config {
@@ -224,9 +228,9 @@ func stranded(t *testing.T, seed uint64, mode codec.VoteMode, pre bool) *testClu
 	return c
 }
 
-// A learner campaigns if it alone has the newest entries and a candidate needs its vote under a membership that the
-// learner does not know. Otherwise no leader could be elected, although only one of three voters is lost. It leads
-// until its entries are committed.
+// A learner campaigns if it alone has the newest entries and a candidate needs its vote under a
+// membership that the learner does not know. Otherwise no leader could be elected, although only
+// one of three voters is lost. It leads until its entries are committed.
 func TestLearnerThatIsNeededCampaigns(t *testing.T) {
 	for _, mode := range []codec.VoteMode{one, several} {
 		for _, pre := range []bool{false, true} {
@@ -254,8 +258,8 @@ func TestLearnerThatIsNeededCampaigns(t *testing.T) {
 	}
 }
 
-// A leader that lost its snapshot is being removed. The voter needed to commit that lacks purged entries, and only
-// another node has a snapshot for it, so that node must lead.
+// A leader that lost its snapshot is being removed. The voter needed to commit that lacks purged
+// entries, and only another node has a snapshot for it, so that node must lead.
 func TestLeavingLeaderWithoutSnapshotTransfers(t *testing.T) {
 	for _, removed := range []bool{true, false} {
 		m := testMembership(one, 4)
@@ -291,8 +295,9 @@ func TestLeavingLeaderWithoutSnapshotTransfers(t *testing.T) {
 	}
 }
 
-// Only an ordinary learner that hears no leader and has a longer log than the candidate may campaign. Its answer is
-// still a refusal. It starts with a pre-vote, and loses the permission once there is a leader or a longer log.
+// Only an ordinary learner that hears no leader and has a longer log than the candidate may
+// campaign. Its answer is still a refusal. It starts with a pre-vote, and loses the permission once
+// there is a leader or a longer log.
 func TestOnlyOrdinaryLearnerWithLongerLogCampaigns(t *testing.T) {
 	member := testMembership(one, 4)
 	member.Configs = []codec.VoterConfig{codec.MajorityConfig(1, 2)}
@@ -347,7 +352,8 @@ func TestOnlyOrdinaryLearnerWithLongerLogCampaigns(t *testing.T) {
 	}
 }
 
-// The leader's process ends, and the others' disks take longer than the short timeouts that follow. A candidate still gets the time that it needs.
+// The leader's process ends, and the others' disks take longer than the short timeouts that follow.
+// A candidate still gets the time that it needs.
 func TestEarlyElectionWaitsForSlowDisks(t *testing.T) {
 	for seed := range uint64(200) {
 		c := newTestCluster(t, seed, 3)

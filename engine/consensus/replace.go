@@ -7,12 +7,13 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A node that comes back with an empty disk is a new member, under a new ID at the old address. When it becomes a voter,
-// the leader removes the lost one in the same change, so that the number of voters stays the same. It never removes a
-// member that still answers: two members may have one address, for example that of a proxy.
+// A node that comes back with an empty disk is a new member, under a new ID at the old address.
+// When it becomes a voter, the leader removes the lost one in the same change, so that the number
+// of voters stays the same. It never removes a member that still answers: two members may have one
+// address, for example that of a proxy.
 //
-// Only the common address says which member the new one replaces, and every leader finds it in the membership. So if the
-// new one moves before it is a voter, the lost one gets the same new address.
+// Only the common address says which member the new one replaces, and every leader finds it in the
+// membership. So if the new one moves before it is a voter, the lost one gets the same new address.
 
 // silentSince returns when a member was last heard, or became known to this leader.
 func (p *progress) silentSince() Instant { return max(p.answered, p.since) }
@@ -30,8 +31,9 @@ func (c *Core) sharesAddress(n *codec.Node, i int) bool {
 	return i != c.members.self && other.ID != n.ID && other.Address == n.Address && n.Address != ""
 }
 
-// awaitsSilence reports whether a learner's promotion must wait because another member at its address may be lost. That
-// is certain once the leader has had the learner for longer than a lost member can seem to answer.
+// awaitsSilence reports whether a learner's promotion must wait because another member at its
+// address may be lost. That is certain once the leader has had the learner for longer than a lost
+// member can seem to answer.
 func (c *Core) awaitsSilence(learner int) bool {
 	if c.lead.peers[learner].since <= c.now.Add(-c.cfg.ElectionTimeoutMax-c.cfg.HeartbeatInterval) {
 		return false
@@ -45,8 +47,8 @@ func (c *Core) awaitsSilence(learner int) bool {
 	return false
 }
 
-// moveLost gives lost members the new address of a learner that will replace them. The learner can't move before this
-// leader knows whether they are lost.
+// moveLost gives lost members the new address of a learner that will replace them. The learner
+// can't move before this leader knows whether they are lost.
 func (c *Core) moveLost(next *codec.Membership) error {
 	current := c.members.membership.Nodes
 	for learner := range current {
@@ -68,8 +70,8 @@ func (c *Core) moveLost(next *codec.Membership) error {
 	return nil
 }
 
-// replacing removes the members from next that the promoted nodes replace, and gives these their priorities. Voters of a
-// permanent joint membership stay, since other configs may need them.
+// replacing removes the members from next that the promoted nodes replace, and gives these their
+// priorities. Voters of a permanent joint membership stay, since other configs may need them.
 func (c *Core) replacing(next *codec.Membership, promoted []codec.NodeID) *codec.Membership {
 	if len(next.Configs) > 1 {
 		return next
@@ -87,8 +89,9 @@ func (c *Core) replacing(next *codec.Membership, promoted []codec.NodeID) *codec
 	return next
 }
 
-// replacedBy returns the lost learners at a node's address, and one lost voter. If there are several, that is the one that
-// has been silent the longest: another voter may just have left the address to which the node has moved.
+// replacedBy returns the lost learners at a node's address, and one lost voter. If there are
+// several, that is the one that has been silent the longest: another voter may just have left the
+// address to which the node has moved.
 func (c *Core) replacedBy(n *codec.Node, promoted []codec.NodeID) (lost []codec.Node) {
 	voter := -1
 	for i, p := range c.lead.peers {

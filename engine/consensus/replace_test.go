@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// withNewcomer returns a membership with node 4 as a learner to promote, at the address of another member.
+// withNewcomer returns a membership with node 4 as a learner to promote, at the address of another
+// member.
 func withNewcomer(m *codec.Membership, address string) *codec.Membership {
 	next := m.Clone()
 	next.Nodes = append(next.Nodes, codec.Node{ID: 4, Address: address, Promote: true})
@@ -23,7 +24,8 @@ func votersOf(c *testCluster) []codec.NodeID {
 	return nil
 }
 
-// TestLostVoterIsReplacedAtItsAddress, though leaders crash at any moment. There are never more voters than before.
+// TestLostVoterIsReplacedAtItsAddress, though leaders crash at any moment. There are never more
+// voters than before.
 func TestLostVoterIsReplacedAtItsAddress(t *testing.T) {
 	seeds := testenv.Pick[uint64](60, 200)
 	interrupted := uint64(0)
@@ -88,7 +90,8 @@ func TestMemberThatAnswersIsNotReplaced(t *testing.T) {
 	want(t, "voters", len(votersOf(c)), 4)
 }
 
-// moveLearner changes the address of the last node through the leader of the moment, once that accepts it.
+// moveLearner changes the address of the last node through the leader of the moment, once that
+// accepts it.
 func (c *testCluster) moveLearner(address string) {
 	c.t.Helper()
 	id := c.nodes[len(c.nodes)-1].id
@@ -133,8 +136,8 @@ func TestLostVoterIsReplacedAfterTheLearnerMoved(t *testing.T) {
 	}
 }
 
-// TestLearnerAtTheAddressOfAnotherVoter: a learner that moves to an address which another voter has just left replaces the
-// lost one, and not both.
+// TestLearnerAtTheAddressOfAnotherVoter: a learner that moves to an address which another voter has
+// just left replaces the lost one, and not both.
 func TestLearnerAtTheAddressOfAnotherVoter(t *testing.T) {
 	c := newTestCluster(t, 1, 6)
 	c.startFirst(5, one)
@@ -158,7 +161,8 @@ func TestLearnerAtTheAddressOfAnotherVoter(t *testing.T) {
 	}
 }
 
-// TestLearnerLeavesAMemberThatAnswers: that one keeps its address, though the learner moves before a new leader has heard it.
+// TestLearnerLeavesAMemberThatAnswers: that one keeps its address, though the learner moves before
+// a new leader has heard it.
 func TestLearnerLeavesAMemberThatAnswers(t *testing.T) {
 	c := newTestCluster(t, 1, 4)
 	c.startFirst(3, one)

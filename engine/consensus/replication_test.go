@@ -39,8 +39,8 @@ func (l *testCore) peer(id codec.NodeID) PeerStatus {
 	return PeerStatus{}
 }
 
-// Frames are sent without waiting until the window is full, in bytes or frames. Acknowledgements make room for more, in
-// order.
+// Frames are sent without waiting until the window is full, in bytes or frames. Acknowledgements
+// make room for more, in order.
 func TestWindow(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"frames": func(cfg *Config) { cfg.WindowFramesMax = 3 },
@@ -95,7 +95,8 @@ func TestWindowLetsOneFrameThrough(t *testing.T) {
 	want(t, "sent", len(to(l.ack(2, codec.StatusOK, at(1, 1, 7)).Now, 2, codec.MessageAppend)), 1)
 }
 
-// Answers on an older stream, to another leadership or from an unknown node change nothing. Next stays above Match.
+// Answers on an older stream, to another leadership or from an unknown node change nothing. Next
+// stays above Match.
 func TestLateAnswersMoveNothing(t *testing.T) {
 	l := leading(t, nil)
 	l.propose(5, 500)
@@ -124,7 +125,8 @@ func TestLateAnswersMoveNothing(t *testing.T) {
 	want(t, "match", l.peer(2).Match, 7)
 }
 
-// A failed connection, a stall and a conflict each break the stream: the window is empty and one probe is in flight.
+// A failed connection, a stall and a conflict each break the stream: the window is empty and one
+// probe is in flight.
 func TestBrokenStreams(t *testing.T) {
 	for name, breaks := range map[string]func(*testCore){
 		"peer down": func(l *testCore) { l.step(Input{Kind: InputPeerDown, Peer: 2}) },
@@ -171,7 +173,8 @@ func TestProbeIsPaced(t *testing.T) {
 	want(t, "again", len(to(l.wait(1).Now, 2, codec.MessageAppend)), 1)
 }
 
-// The search for the match skips whole leaderships, so it takes few steps even with many short ones.
+// The search for the match skips whole leaderships, so it takes few steps even with many short
+// ones.
 func TestSearchForTheMatchIsShort(t *testing.T) {
 	mine, theirs := repeat(by(1, 1), 100), repeat(by(1, 1), 99) // these match, later ones don't
 	for term := codec.Term(2); term < 20; term += 2 {
@@ -212,7 +215,8 @@ func TestSearchForTheMatchIsShort(t *testing.T) {
 	}
 }
 
-// A follower that matches in the middle of a frame gets the whole frame and writes the missing part.
+// A follower that matches in the middle of a frame gets the whole frame and writes the missing
+// part.
 func TestMatchInsideAFrame(t *testing.T) {
 	l := leading(t, nil)
 	l.step(Input{Kind: InputPeerDown, Peer: 2})
@@ -227,7 +231,8 @@ func TestMatchInsideAFrame(t *testing.T) {
 	want(t, "next", l.peer(2).Next, 11)
 }
 
-// A follower that loses acknowledged entries is detected, does not count for commits, and delays no one.
+// A follower that loses acknowledged entries is detected, does not count for commits, and delays no
+// one.
 func TestLostLogIsNoticed(t *testing.T) {
 	l := leading(t, nil)
 	l.propose(5, 500) // 3..7
@@ -325,8 +330,8 @@ func TestLeaderCountsItselfAfterItsFlush(t *testing.T) {
 	want(t, "commit", l.flush().Commit, 7)
 }
 
-// If an acknowledgement is lost with its connection, the leader asks again as soon as heartbeats show that the peer has
-// every entry. It does not ask earlier, or if the peer lacks entries.
+// If an acknowledgement is lost with its connection, the leader asks again as soon as heartbeats
+// show that the peer has every entry. It does not ask earlier, or if the peer lacks entries.
 func TestLostAckIsAskedForAgain(t *testing.T) {
 	l := leading(t, nil)
 	l.propose(1, 100)
@@ -416,8 +421,8 @@ func TestLostAckWithAFullWindow(t *testing.T) {
 	}
 }
 
-// One message of an unknown node does not depose a leader that a quorum answers. Once no quorum does, the sender may be
-// the leader of a later membership.
+// One message of an unknown node does not depose a leader that a quorum answers. Once no quorum
+// does, the sender may be the leader of a later membership.
 func TestUnknownNodeDeposesNoActiveLeader(t *testing.T) {
 	l := leading(t, nil)
 	l.hbReply(2, codec.StatusOK)

@@ -37,8 +37,9 @@ func knows(vote codec.Vote, last codec.LogID) codec.Message {
 	return codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, PreVote: true, Vote: vote, Log: last}
 }
 
-// A leader whose directory was restored from an older copy was closed cleanly too. It asks before it resumes, and does
-// not resume if a voter has later entries of that leadership or a greater vote.
+// A leader whose directory was restored from an older copy was closed cleanly too. It asks before
+// it resumes, and does not resume if a voter has later entries of that leadership or a greater
+// vote.
 func TestLeaderResumesOnlyWhereNothingCameLater(t *testing.T) {
 	for name, x := range map[string]struct {
 		answer codec.Message
@@ -75,8 +76,8 @@ func TestLeaderResumesOnlyWhereNothingCameLater(t *testing.T) {
 	}
 }
 
-// A leader that hears of an entry of its own leadership that it lacks steps down, since its next entry could get an
-// existing log id.
+// A leader that hears of an entry of its own leadership that it lacks steps down, since its next
+// entry could get an existing log id.
 func TestAckBeyondTheLogEndsTheLeadership(t *testing.T) {
 	for _, kind := range []codec.MessageKind{codec.MessageAppendReply, codec.MessageHeartbeatReply} {
 		l := leading(t, nil)

@@ -1,6 +1,7 @@
 package consensus
 
-// ring is a queue on a buffer that grows by doubling and is then reused, so that a steady flow does not allocate.
+// ring is a queue on a buffer that grows by doubling and is then reused, so that a steady flow does
+// not allocate.
 type ring[T any] struct {
 	buf  []T // Invariant: len is 0 or a power of two
 	head int

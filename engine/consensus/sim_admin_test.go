@@ -238,7 +238,8 @@ func (s *simShape) drop(m *codec.Membership, id codec.NodeID) {
 	last.Quorum = s.quorum(len(last.Voters))
 }
 
-// administer randomly changes memberships, transfers leadership, sets switches and lets state machines fall behind.
+// administer randomly changes memberships, transfers leadership, sets switches and lets state
+// machines fall behind.
 func (c *testCluster) administer(s *simShape, d time.Duration) {
 	end := c.now.Add(d)
 	var again func()

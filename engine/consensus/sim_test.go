@@ -30,8 +30,8 @@ type simFaults struct {
 	damage           bool          // snapshots get lost while a node is down
 }
 
-// simulate runs a cluster with random faults and changes, then without faults, and returns it. The checker runs after
-// each step. Events are written to trace, unless that is nil.
+// simulate runs a cluster with random faults and changes, then without faults, and returns it. The
+// checker runs after each step. Events are written to trace, unless that is nil.
 func simulate(t testing.TB, seed uint64, trace io.Writer) *testCluster {
 	c := newTestCluster(t, seed, 0)
 	if trace != nil {
@@ -86,7 +86,8 @@ func simulate(t testing.TB, seed uint64, trace io.Writer) *testCluster {
 	return c
 }
 
-// inject enables the faults. Each packet has a random delay, so packets and lanes overtake each other.
+// inject enables the faults. Each packet has a random delay, so packets and lanes overtake each
+// other.
 func (c *testCluster) inject(f simFaults) {
 	cut := make([]bool, len(c.nodes)+1) // nodes on the far side of a partition
 	oneWay, stalls := false, make([]bool, len(c.nodes)+1)
@@ -171,8 +172,8 @@ func (c *testCluster) purging(d, gap time.Duration) {
 	c.after(0, again)
 }
 
-// damageSnapshots removes the newest or all snapshots of a stopped node. Only one node at a time may lack its snapshot,
-// so that others can send one.
+// damageSnapshots removes the newest or all snapshots of a stopped node. Only one node at a time
+// may lack its snapshot, so that others can send one.
 func (c *testCluster) damageSnapshots(n *testNode) {
 	voters, base := 0, n.disk.base.ID.Index
 	for _, o := range c.nodes {
@@ -193,7 +194,8 @@ func (c *testCluster) damageSnapshots(n *testNode) {
 	}
 }
 
-// converge ends all faults and expects a healthy cluster: a leader, new commits, and equal logs on all members.
+// converge ends all faults and expects a healthy cluster: a leader, new commits, and equal logs on
+// all members.
 func (c *testCluster) converge() {
 	c.delay, c.duplicate, c.flushDelay = nil, nil, nil
 	c.snapshotDelay = func() (time.Duration, bool) { return 0, true }
@@ -232,7 +234,8 @@ func (c *testCluster) converge() {
 	}
 }
 
-// helpByHand gives another node's snapshot to a leader that lost its own and has no transfer target.
+// helpByHand gives another node's snapshot to a leader that lost its own and has no transfer
+// target.
 func (c *testCluster) helpByHand() {
 	l := c.leader()
 	if l == nil || !l.core.Status().WantsSnapshot {
@@ -253,7 +256,8 @@ func (c *testCluster) helpByHand() {
 	}
 }
 
-// converged reports whether all members have committed the leader's entries and nothing is in flight.
+// converged reports whether all members have committed the leader's entries and nothing is in
+// flight.
 func (c *testCluster) converged() bool {
 	l := c.leader()
 	if l == nil || l.core.Membership().Transient {
@@ -287,8 +291,9 @@ func (c *testCluster) failWithState(what string) {
 	c.t.Fatal(what)
 }
 
-// TestRandomRuns runs clusters with lost, duplicated and reordered messages, partitions, disk stalls and crashes that
-// lose unflushed writes, during membership changes and leadership transfers.
+// TestRandomRuns runs clusters with lost, duplicated and reordered messages, partitions, disk
+// stalls and crashes that lose unflushed writes, during membership changes and leadership
+// transfers.
 func TestRandomRuns(t *testing.T) {
 	first, count := uint64(1), cmp.Or(*simSeeds, testenv.Pick(40, 100))
 	if testing.Short() {

@@ -6,14 +6,15 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A received snapshot reaches the core once it is durable here. Its contents are committed. It is ignored if it ends at
-// or before the commit index. If the log has its last entry, the commit index rises to that. Otherwise it replaces the
-// whole log, which can't contain a committed entry that the snapshot lacks. State never goes back, however late a
-// snapshot arrives (Raft 7, thesis 5.1).
+// A received snapshot reaches the core once it is durable here. Its contents are committed. It is
+// ignored if it ends at or before the commit index. If the log has its last entry, the commit index
+// rises to that. Otherwise it replaces the whole log, which can't contain a committed entry that
+// the snapshot lacks. State never goes back, however late a snapshot arrives (Raft 7, thesis 5.1).
 
-// wantsSnapshot reports whether the node lacks the state at its log's base, because its snapshot was lost or damaged or
-// its log is obsolete. Such a node votes and accepts appends, but can't apply anything. It campaigns after all others
-// and transfers any leadership that it gets. A witness never needs a state.
+// wantsSnapshot reports whether the node lacks the state at its log's base, because its snapshot
+// was lost or damaged or its log is obsolete. Such a node votes and accepts appends, but can't
+// apply anything. It campaigns after all others and transfers any leadership that it gets. A
+// witness never needs a state.
 func (c *Core) wantsSnapshot() bool {
 	return c.logObsolete || (c.snapshot.Index < c.log.base.Index && !c.members.isWitness(c.members.self))
 }
@@ -38,8 +39,8 @@ func (c *Core) install(in *Input) {
 		c.tell(Event{Kind: PeerDisagrees, Peer: in.Peer})
 		return
 	}
-	// The answer has no stamp: the transfer stamps its messages outside the leader's core, which could not relate them
-	// to its own.
+	// The answer has no stamp: the transfer stamps its messages outside the leader's core, which
+	// could not relate them to its own.
 	reply := codec.Message{Kind: codec.MessageAppendReply, Stream: m.Stream}
 	if !c.follow(in.Peer, m) {
 		reply.Vote, reply.Status = c.vote, codec.StatusRefused
@@ -58,7 +59,8 @@ func (c *Core) install(in *Input) {
 	c.acknowledge(in.Peer, reply, c.verified)
 }
 
-// installFromCaller installs a snapshot from the caller. No leader vouches for it, only the leadership of its last entry.
+// installFromCaller installs a snapshot from the caller. No leader vouches for it, only the
+// leadership of its last entry.
 func (c *Core) installFromCaller(in *Input) {
 	if err := c.checkInstall(in); err != nil {
 		c.refuse(err)
@@ -109,7 +111,8 @@ func (c *Core) wellFormedSnapshot(in *Input) bool {
 	return fromEstablishedLeader && namesLastEntry && checkBase(base) == nil
 }
 
-// restores reports whether a snapshot that adds nothing to the log contains the state that this node lacks.
+// restores reports whether a snapshot that adds nothing to the log contains the state that this
+// node lacks.
 func (c *Core) restores(in *Input) bool {
 	wanted := c.wantsSnapshot() || c.skips(in)
 	return wanted && in.Base.ID.Index >= c.log.base.Index && !in.MetadataOnly
@@ -156,7 +159,8 @@ func (c *Core) jumpTo(base *codec.LogBase) {
 	c.updateRole()
 }
 
-// noteSnapshot handles a new snapshot of this node's own. It may be late, after a received one has replaced it.
+// noteSnapshot handles a new snapshot of this node's own. It may be late, after a received one has
+// replaced it.
 func (c *Core) noteSnapshot(in *Input) {
 	id := in.Log
 	if id.Index <= c.snapshot.Index || id.Index < c.log.base.Index {

@@ -16,7 +16,8 @@ func (l *testCore) install(vote codec.Vote, base codec.LogBase) *Output {
 	})
 }
 
-// A follower with entries 2 and 3 of T1-N2 and 4 of T3-N2, committed up to 3, receives various snapshots.
+// A follower with entries 2 and 3 of T1-N2 and 4 of T3-N2, committed up to 3, receives various
+// snapshots.
 func TestInstall(t *testing.T) {
 	m, wider := testMembership(one, 3), testMembership(one, 5)
 	for _, test := range []struct {
@@ -93,7 +94,8 @@ func TestLateCompletionBehindAJump(t *testing.T) {
 	want(t, "flushed", l.c.Status().Flushed, at(3, 2, 20))
 }
 
-// A snapshot follows its leader's vote like an append: a greater vote is adopted, a lower one refused.
+// A snapshot follows its leader's vote like an append: a greater vote is adopted, a lower one
+// refused.
 func TestInstallFollowsTheVote(t *testing.T) {
 	l := openOf(t, 1, one, won(3, 2))
 	base := baseOf(at(2, 3, 20), testMembership(one, 3))
@@ -125,7 +127,8 @@ func TestInstallAgainstTheCommit(t *testing.T) {
 	}
 }
 
-// A node that lost its snapshot reports that. It installs the first one that reaches its log's base, and keeps the log.
+// A node that lost its snapshot reports that. It installs the first one that reaches its log's
+// base, and keeps the log.
 func TestInstallWhereASnapshotIsWanted(t *testing.T) {
 	m := testMembership(one, 3)
 	st := logFrom(won(3, 2), baseOf(at(2, 2, 10), m), by(2, 2), by(3, 2))
@@ -222,7 +225,8 @@ func TestMalformedInstalls(t *testing.T) {
 	want(t, "of another mode", l.c.Status().Disagreed, 1)
 }
 
-// A snapshot from the caller is installed if it is new, and refused with a reason if it could do harm.
+// A snapshot from the caller is installed if it is new, and refused with a reason if it could do
+// harm.
 func TestInstallByHand(t *testing.T) {
 	m := testMembership(one, 3)
 	base := codec.LogBase{ID: at(5, 3, 20), Membership: codec.MembershipRecord{ID: at(5, 3, 12), Membership: *testMembership(one, 5)}}

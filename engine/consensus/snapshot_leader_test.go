@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// leadPurged makes node 1 of three the leader of a log that is purged up to 10, with some later entries.
+// leadPurged makes node 1 of three the leader of a log that is purged up to 10, with some later
+// entries.
 func leadPurged(t *testing.T) *testCore {
 	t.Helper()
 	l := open(t, 1, logFrom(won(3, 2), baseOf(at(2, 2, 10), testMembership(one, 3)), by(2, 2), by(3, 2)))
@@ -19,8 +20,8 @@ func leadPurged(t *testing.T) *testCore {
 	return l
 }
 
-// leadSending makes node 1 of three the leader of a purged log. Node 3 is receiving a snapshot, and a newer one covers
-// the whole log.
+// leadSending makes node 1 of three the leader of a purged log. Node 3 is receiving a snapshot, and
+// a newer one covers the whole log.
 func leadSending(t *testing.T) *testCore {
 	t.Helper()
 	l := leadPurged(t)
@@ -63,8 +64,8 @@ func (l *testCore) asks(out *Output) SnapshotSend {
 	return out.Snapshots[0]
 }
 
-// A peer without any entry after the base needs a snapshot. It gets nothing else until it has it, then the entries
-// after it.
+// A peer without any entry after the base needs a snapshot. It gets nothing else until it has it,
+// then the entries after it.
 func TestSnapshotForAnEmptyPeer(t *testing.T) {
 	l := leadPurged(t)
 	out := l.ack(3, codec.StatusConflict, codec.LogID{})
@@ -106,7 +107,8 @@ func TestNoSnapshotForPeerWithBase(t *testing.T) {
 	}
 }
 
-// A peer that lacks the base needs one even if its log is longer, since its later entries come from another leader.
+// A peer that lacks the base needs one even if its log is longer, since its later entries come from
+// another leader.
 func TestSnapshotForPeerWithoutBase(t *testing.T) {
 	l := leadPurged(t)
 	out := l.ack(3, codec.StatusConflict, at(1, 1, 12))
@@ -135,7 +137,8 @@ func TestPurgeOvertakesPeers(t *testing.T) {
 	want(t, "in flight", l.peerStatus(3).InflightBytes, 0)
 	want(t, "caught up peer", l.peerStatus(2).Streaming, true)
 
-	// A peer that would be probed before the base is probed at the base, and an old answer still counts.
+	// A peer that would be probed before the base is probed at the base, and an old answer still
+	// counts.
 	l = openOf(t, 1, one, won(1, 2))
 	l.lead(2)
 	l.flush()
@@ -154,7 +157,8 @@ func TestPurgeOvertakesPeers(t *testing.T) {
 	want(t, "asks", l.asks(out).To, 3)
 }
 
-// R6: after a purge up to a peer's match, probes and heartbeats to it name the base, whose log id is still known.
+// R6: after a purge up to a peer's match, probes and heartbeats to it name the base, whose log id
+// is still known.
 func TestProbeAtTheBase(t *testing.T) {
 	l := openOf(t, 1, one, won(1, 2))
 	l.c.cfg.WindowFramesMax = 1
@@ -198,7 +202,8 @@ func TestFreshLearnerOfAnIdlePurgedLeader(t *testing.T) {
 	want(t, "caught up", l.peerStatus(4).CaughtUp, true)
 }
 
-// A snapshot that does not arrive is requested again, with a growing delay after failures, and not for a dead peer.
+// A snapshot that does not arrive is requested again, with a growing delay after failures, and not
+// for a dead peer.
 func TestSnapshotIsAskedForAgain(t *testing.T) {
 	l := leadPurged(t)
 	keepLeadership := func() {
@@ -236,7 +241,8 @@ func TestSnapshotIsAskedForAgain(t *testing.T) {
 		t.Errorf("a peer that is back is asked about after %v", d)
 	}
 
-	// The append lane fails. The answer may be lost, so the snapshot is requested under a new stream number.
+	// The append lane fails. The answer may be lost, so the snapshot is requested under a new
+	// stream number.
 	before := l.c.peer(3).stream
 	l.step(Input{Kind: InputPeerDown, Peer: 3})
 	want(t, "after a break", after(true, 3*testTimeouts), testHeartbeat)
@@ -248,8 +254,8 @@ func TestSnapshotIsAskedForAgain(t *testing.T) {
 	want(t, "snapshot for node 2", l.peerStatus(2).Snapshot, false)
 }
 
-// Entries after a snapshot in transfer are kept while its receiver answers and until it has caught up. They are not
-// kept for a dead peer, or after repeated failures (S8).
+// Entries after a snapshot in transfer are kept while its receiver answers and until it has caught
+// up. They are not kept for a dead peer, or after repeated failures (S8).
 func TestEntriesKeptForASnapshotUnderWay(t *testing.T) {
 	l := leadSending(t)
 	out := l.step(Input{Kind: InputPurge, Index: 100})
@@ -300,8 +306,8 @@ func TestPeerThatWasHelpedByOthers(t *testing.T) {
 	want(t, "to be sent one", l.peerStatus(3).Snapshot, false)
 }
 
-// An acknowledgement of a snapshot waits for the peer's disk, and a heartbeat answer may arrive first. The entries
-// after the snapshot are still kept until the peer has caught up.
+// An acknowledgement of a snapshot waits for the peer's disk, and a heartbeat answer may arrive
+// first. The entries after the snapshot are still kept until the peer has caught up.
 func TestEntriesKeptWhereAHeartbeatTellsOfTheSnapshot(t *testing.T) {
 	l := leadTold(t)
 	want(t, "to be sent one", l.peerStatus(3).Snapshot, false)
@@ -315,8 +321,8 @@ func TestEntriesKeptWhereAHeartbeatTellsOfTheSnapshot(t *testing.T) {
 	want(t, "purge once it has caught up", l.step(Input{Kind: InputPurge, Index: 100}).Write.Purge.ID, l.last())
 }
 
-// They are not kept for a peer that answers heartbeats but never acknowledges anything, or that lost acknowledged
-// entries.
+// They are not kept for a peer that answers heartbeats but never acknowledges anything, or that
+// lost acknowledged entries.
 func TestEntriesAreNotKeptForEver(t *testing.T) {
 	for _, acked := range []bool{false, true} {
 		l := leadTold(t)
@@ -338,7 +344,8 @@ func TestEntriesAreNotKeptForEver(t *testing.T) {
 	want(t, "purge after one that lost its log", l.step(Input{Kind: InputPurge, Index: 100}).Write.Purge.ID, l.last())
 }
 
-// leadTold is leadSending after node 3 has installed its snapshot and reported it in a heartbeat answer.
+// leadTold is leadSending after node 3 has installed its snapshot and reported it in a heartbeat
+// answer.
 func leadTold(t *testing.T) *testCore {
 	t.Helper()
 	l := leadSending(t)
@@ -347,8 +354,8 @@ func leadTold(t *testing.T) *testCore {
 	return l
 }
 
-// A peer that lost only its snapshot asks for one. It still receives entries, but gets no leadership and does not count
-// as caught up.
+// A peer that lost only its snapshot asks for one. It still receives entries, but gets no
+// leadership and does not count as caught up.
 func TestPeerThatWantsASnapshot(t *testing.T) {
 	l := leadPurged(t)
 	l.ack(3, codec.StatusOK, l.last())
@@ -452,7 +459,8 @@ func TestLeaderWithoutSnapshotTransfersLeadership(t *testing.T) {
 	t.Fatal("it keeps leading")
 }
 
-// A witness gets only the base. A peer with a lost log is refilled by a snapshot only if that is allowed.
+// A witness gets only the base. A peer with a lost log is refilled by a snapshot only if that is
+// allowed.
 func TestSnapshotsOfWitnessesAndLostLogs(t *testing.T) {
 	m := testMembership(one, 3)
 	m.Nodes[2].Witness = true
@@ -496,7 +504,8 @@ func TestSnapshotsOfWitnessesAndLostLogs(t *testing.T) {
 	want(t, "snapshots", l.asks(l.ack(3, codec.StatusConflict, codec.LogID{})).To, 3)
 }
 
-// A witness with an obsolete import gets the end of the committed log as its base and continues from there.
+// A witness with an obsolete import gets the end of the committed log as its base and continues
+// from there.
 func TestWitnessWithAnObsoleteImport(t *testing.T) {
 	m := testMembership(one, 3)
 	m.Nodes[2].Witness = true
@@ -513,7 +522,8 @@ func TestWitnessWithAnObsoleteImport(t *testing.T) {
 	want(t, "base", s.Base.ID, l.last())
 }
 
-// A read error may be transient, so a peer that waits for a snapshot only because of one returns to the log when that is tried again.
+// A read error may be transient, so a peer that waits for a snapshot only because of one returns to
+// the log when that is tried again.
 func TestUnreadableEntryIsTriedAgain(t *testing.T) {
 	l := leadPurged(t)
 	l.ack(2, codec.StatusOK, l.last())
@@ -535,7 +545,8 @@ func TestUnreadableEntryIsTriedAgain(t *testing.T) {
 	want(t, "the append follows", sent[0].Message.Log, held)
 }
 
-// Entries are kept for a peer only up to a bound. One that falls behind it needs a newer snapshot, and is reported until it has caught up.
+// Entries are kept for a peer only up to a bound. One that falls behind it needs a newer snapshot,
+// and is reported until it has caught up.
 func TestEntriesKeptForAPeerAreBounded(t *testing.T) {
 	l := leadSending(t)
 	want(t, "purge within the bound", l.step(Input{Kind: InputPurge, Index: 100, KeptAfter: 10}).Refused, true)

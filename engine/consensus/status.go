@@ -13,7 +13,8 @@ func (c *Core) Status() Status {
 	return s
 }
 
-// StatusTo is [Core.Status] without a copy, for callers that need it after every step. It sets every field of s.
+// StatusTo is [Core.Status] without a copy, for callers that need it after every step. It sets
+// every field of s.
 func (c *Core) StatusTo(s *Status) {
 	leads := c.role == Leader
 	s.Role = c.role
@@ -39,12 +40,12 @@ func (c *Core) StatusTo(s *Status) {
 	s.Denials, s.DeniedBy = c.told[PeerLost].count, c.told[PeerLost].peer
 }
 
-// Membership returns the effective membership, nil before initialization. It is immutable and may be kept; the caller
-// must not change it.
+// Membership returns the effective membership, nil before initialization. It is immutable and may
+// be kept; the caller must not change it.
 func (c *Core) Membership() *codec.Membership { return c.members.membership }
 
-// MembershipsInForce returns the newest membership that is known to be committed, and all later ones.
-// A later leader may still remove those. The caller must not change them.
+// MembershipsInForce returns the newest membership that is known to be committed, and all later
+// ones. A later leader may still remove those. The caller must not change them.
 func (c *Core) MembershipsInForce() (inForce []*codec.Membership) {
 	for _, m := range c.log.memberships {
 		if m.id.Index <= c.commit {
@@ -58,7 +59,8 @@ func (c *Core) MembershipsInForce() (inForce []*codec.Membership) {
 // Flushed returns the last entry that is durable on this node.
 func (c *Core) Flushed() codec.LogID { return c.log.flushedID() }
 
-// Replicated returns the index up to which all peers of a leader have its log. In other roles it is the last index.
+// Replicated returns the index up to which all peers of a leader have its log. In other roles it is
+// the last index.
 func (c *Core) Replicated() codec.Index {
 	index := c.log.last.Index
 	for i := range c.lead.peers {
@@ -103,7 +105,8 @@ func (c *Core) CommitIsNews() bool {
 // Verified returns the index up to which this log is known to match that of the followed leader.
 func (c *Core) Verified() codec.Index { return c.verified }
 
-// Peers appends the leader's view of its peers to dst, ordered by id. In other roles it appends nothing.
+// Peers appends the leader's view of its peers to dst, ordered by id. In other roles it appends
+// nothing.
 func (c *Core) Peers(dst []PeerStatus) []PeerStatus {
 	for i := range c.lead.peers {
 		p := &c.lead.peers[i]
@@ -131,7 +134,8 @@ func (c *Core) Peers(dst []PeerStatus) []PeerStatus {
 	return dst
 }
 
-// Unproven reports whether a member is not known yet to hold an entry of this leadership. Only a leader knows.
+// Unproven reports whether a member is not known yet to hold an entry of this leadership. Only a
+// leader knows.
 func (c *Core) Unproven(id codec.NodeID) bool {
 	if c.role != Leader {
 		return false
@@ -146,8 +150,8 @@ func (p *PeerStatus) Silent(now Instant) time.Duration {
 	return time.Duration(now - max(p.LastAnswer, p.LastHeard, p.Since))
 }
 
-// QuorumAnswered returns when the newest message that a write quorum has answered was sent, but at least when this node
-// became leader. 0 in other roles.
+// QuorumAnswered returns when the newest message that a write quorum has answered was sent, but at
+// least when this node became leader. 0 in other roles.
 func (c *Core) QuorumAnswered() Instant {
 	if c.role != Leader {
 		return 0
@@ -172,21 +176,21 @@ func (c *Core) Leads() bool { return c.role == Leader }
 // LeaderHeardAt returns when this node last accepted a message from a leader, 0 if it never has.
 func (c *Core) LeaderHeardAt() Instant { return c.election.heardAt }
 
-// HearsLeader reports whether this node leads or has heard its leader within ElectionTimeoutMin before now. If not,
-// entries may be committed of which it won't hear.
+// HearsLeader reports whether this node leads or has heard its leader within ElectionTimeoutMin
+// before now. If not, entries may be committed of which it won't hear.
 func (c *Core) HearsLeader(now Instant) bool { return c.role == Leader || now < c.election.leaseEnd }
 
-// Holds reports whether the log has exactly this entry, durable or not, or begins right after it. It knows nothing of
-// earlier entries.
+// Holds reports whether the log has exactly this entry, durable or not, or begins right after it.
+// It knows nothing of earlier entries.
 func (c *Core) Holds(id codec.LogID) bool { return c.log.holds(id) }
 
-// LogIDAt returns the log id at an index, including that of the last purged entry. It returns false before that and
-// beyond the end of the log. Index 0 has the zero log id.
+// LogIDAt returns the log id at an index, including that of the last purged entry. It returns false
+// before that and beyond the end of the log. Index 0 has the zero log id.
 func (c *Core) LogIDAt(index codec.Index) (codec.LogID, bool) { return c.log.idAt(index) }
 
-// BaseAt describes a log that begins after the entry at index, including the membership in force there, as needed to
-// describe a snapshot up to it. It returns false beyond the commit index and before the last purged entry. The caller
-// may keep the result but not change it.
+// BaseAt describes a log that begins after the entry at index, including the membership in force
+// there, as needed to describe a snapshot up to it. It returns false beyond the commit index and
+// before the last purged entry. The caller may keep the result but not change it.
 func (c *Core) BaseAt(index codec.Index) (*codec.LogBase, bool) {
 	id, ok := c.log.idAt(index)
 	if !ok || index == 0 || index > c.commit {
@@ -195,8 +199,8 @@ func (c *Core) BaseAt(index codec.Index) (*codec.LogBase, bool) {
 	return c.log.baseAt(id), true
 }
 
-// FrameAt describes the frame that contains the entry at index. After a truncation inside a frame, Size is still that
-// of the whole frame.
+// FrameAt describes the frame that contains the entry at index. After a truncation inside a frame,
+// Size is still that of the whole frame.
 func (c *Core) FrameAt(index codec.Index) (codec.FrameMeta, bool) {
 	if index <= c.log.base.Index || index > c.log.last.Index {
 		return codec.FrameMeta{}, false

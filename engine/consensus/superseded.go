@@ -5,13 +5,15 @@ import (
 	"github.com/millrace/millrace/internal/origin"
 )
 
-// If a quorum is lost for good, a new cluster can be created from one remaining node. It begins with a membership entry
-// whose leader's term is at least RecoveryTerms above all earlier ones. If that is repeated with better data, the
-// second cluster lacks entries that the first one committed. A node of the first that joins the second therefore
-// contradicts its leader. Usually that proves a lost log and stops the node. But if the logs diverge at or before the
-// entry of this log's recovery, and the leader has a later recovery there, this log is merely obsolete.
+// If a quorum is lost for good, a new cluster can be created from one remaining node. It begins
+// with a membership entry whose leader's term is at least RecoveryTerms above all earlier ones. If
+// that is repeated with better data, the second cluster lacks entries that the first one committed.
+// A node of the first that joins the second therefore contradicts its leader. Usually that proves a
+// lost log and stops the node. But if the logs diverge at or before the entry of this log's
+// recovery, and the leader has a later recovery there, this log is merely obsolete.
 
-// RecoveryTerms is the minimum distance between a recovered cluster's first term and all earlier terms.
+// RecoveryTerms is the minimum distance between a recovered cluster's first term and all earlier
+// terms.
 const RecoveryTerms codec.Term = origin.RecoveryTerms
 
 // Recovers reports whether leader, which follows before in a log, can be that of a recovery. The
@@ -55,7 +57,8 @@ func (c *Core) probeMaySupersede(in *Input, own codec.LogID) bool {
 		// The recovery is not committed here, so the leader can truncate it like any other entry.
 		return false
 	case own.Index <= c.log.base.Index+1:
-		// The log has no entries from before its recovery. As with a log whose recovery was purged too, a probe that contradicts it stops the node.
+		// The log has no entries from before its recovery. As with a log whose recovery was purged
+		// too, a probe that contradicts it stops the node.
 		return false
 	case !in.Frame.IsZero():
 		// This is no probe. [Core.takeFrame] recognizes a later recovery by its first entry.

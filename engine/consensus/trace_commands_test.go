@@ -7,20 +7,21 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// traceCommands are the commands of the trace files. A bare number is a node id. "quiet" before a command hides its
-// results.
+// traceCommands are the commands of the trace files. A bare number is a node id. "quiet" before a
+// command hides its results.
 var traceCommands map[string]func(s *tracePlayer, a *arguments)
 
 func init() {
 	traceCommands = map[string]func(s *tracePlayer, a *arguments){
-		// Preparation. config [nodes] sets timeout=150ms..300ms heartbeat=50ms window-frames=4 window-bytes=2000
-		// stall=500ms restore=on reversion=on elections=on heartbeats=off pre-vote=off leases=100000 (the drift in
-		// millionths), for all nodes if none is named. log <node> sets the contents of a disk: vote=T2-N1+
-		// entries=T1-N1:3,T2-N1:2 commit=3 sealed, and a membership.
+		// Preparation. config [nodes] sets timeout=150ms..300ms heartbeat=50ms window-frames=4
+		// window-bytes=2000 stall=500ms restore=on reversion=on elections=on heartbeats=off
+		// pre-vote=off leases=100000 (the drift in millionths), for all nodes if none is named. log
+		// <node> sets the contents of a disk: vote=T2-N1+ entries=T1-N1:3,T2-N1:2 commit=3 sealed,
+		// and a membership.
 		"config": (*tracePlayer).configure,
 		"log":    (*tracePlayer).writeLog,
-		// start [nodes]; initialize <node> and a membership. cluster <n> [leader=1] does all of it, up to a leader that
-		// every node follows. Its membership defaults to n voters.
+		// start [nodes]; initialize <node> and a membership. cluster <n> [leader=1] does all of it,
+		// up to a leader that every node follows. Its membership defaults to n voters.
 		"start":      (*tracePlayer).startNodes,
 		"initialize": (*tracePlayer).initializeNode,
 		"cluster":    (*tracePlayer).cluster,
@@ -48,9 +49,9 @@ func init() {
 		// Time: wait 50ms; next waits for the next deadline of any node.
 		"wait": (*tracePlayer).wait,
 		"next": (*tracePlayer).next,
-		// Disks and restarts. A stalled disk flushes only on flush [writes=1]. report seq=2 repeats a completion. crash
-		// loses the unflushed writes, or all but the first [keep=1]. close flushes them and seals the log. wipe removes
-		// everything.
+		// Disks and restarts. A stalled disk flushes only on flush [writes=1]. report seq=2 repeats
+		// a completion. crash loses the unflushed writes, or all but the first [keep=1]. close
+		// flushes them and seals the log. wipe removes everything.
 		"stall":   (*tracePlayer).stall,
 		"resume":  (*tracePlayer).resume,
 		"flush":   (*tracePlayer).flushSome,
@@ -70,8 +71,8 @@ func init() {
 		"deliver":   (*tracePlayer).deliverHeld,
 		"lose":      (*tracePlayer).loseHeld,
 		"forge":     (*tracePlayer).forge,
-		// Inspection: status, logs, peers and membership of the named nodes, or of all. hide and show select lines by
-		// words.
+		// Inspection: status, logs, peers and membership of the named nodes, or of all. hide and
+		// show select lines by words.
 		"status":     (*tracePlayer).status,
 		"logs":       (*tracePlayer).logs,
 		"peers":      (*tracePlayer).peers,

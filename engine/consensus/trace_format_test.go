@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Text forms of the protocol's types in traces. Parsers panic on errors; [tracePlayer.command] turns that into a test failure
-// that names the line.
+// Text forms of the protocol's types in traces. Parsers panic on errors; [tracePlayer.command]
+// turns that into a test failure that names the line.
 
 func parseNumber(s string) uint64 {
 	n, err := strconv.ParseUint(s, 10, 64)
@@ -70,7 +70,8 @@ func parseRuns(s string) []codec.LeaderID {
 	return out
 }
 
-// parseQuorum reads "flexible:3:2" (election, write) or "weighted:3:3:2.1.1" (and the voters' weights).
+// parseQuorum reads "flexible:3:2" (election, write) or "weighted:3:3:2.1.1" (and the voters'
+// weights).
 func parseQuorum(s string) codec.QuorumSystem {
 	fields := strings.Split(s, ":")
 	q := codec.QuorumSystem{Election: uint32(parseNumber(fields[1])), Write: uint32(parseNumber(fields[2]))}
@@ -88,8 +89,8 @@ func parseQuorum(s string) codec.QuorumSystem {
 	return q
 }
 
-// parseMembership reads the arguments voters=1,2,3 (several configs: 1,2,3/3,4,5), quorum=flexible:3:2, learners=4,
-// promote=4, witnesses=3, priority=2:5, mode=one.
+// parseMembership reads the arguments voters=1,2,3 (several configs: 1,2,3/3,4,5),
+// quorum=flexible:3:2, learners=4, promote=4, witnesses=3, priority=2:5, mode=one.
 func (s *tracePlayer) parseMembership(args *arguments) *codec.Membership {
 	m := codec.Membership{Mode: s.mode}
 	if args.has("mode") {

@@ -32,7 +32,8 @@ var packetKinds = []string{
 	"heartbeat", "heartbeat-reply", "transfer", "transfer-reply", "read", "read-reply",
 }
 
-// pattern parses which packets a command selects: "1>2", "1>*", "*>2" or "*" (the default), and kinds.
+// pattern parses which packets a command selects: "1>2", "1>*", "*>2" or "*" (the default), and
+// kinds.
 func (a *arguments) pattern() (string, func(p *testPacket) bool) {
 	links := a.words(func(w string) bool { return w == "*" || strings.Contains(w, ">") })
 	kinds := a.words(func(w string) bool { return slices.Contains(packetKinds, w) })
@@ -126,7 +127,8 @@ func (s *tracePlayer) arrive(p testPacket) {
 	s.c.deliver(p)
 }
 
-// deliverHeld delivers the matching held packets, or the first count of them; with keep it delivers copies.
+// deliverHeld delivers the matching held packets, or the first count of them; with keep it delivers
+// copies.
 func (s *tracePlayer) deliverHeld(a *arguments) {
 	_, match := a.pattern()
 	for _, p := range s.take(match, a.count(), a.has("keep")) {
@@ -144,7 +146,8 @@ func (s *tracePlayer) loseHeld(a *arguments) {
 
 func (a *arguments) count() int { return int(a.number("count", 1<<30)) }
 
-// forge delivers a message that no node in the trace sent, such as one from an unknown node or an earlier time.
+// forge delivers a message that no node in the trace sent, such as one from an unknown node or an
+// earlier time.
 func (s *tracePlayer) forge(a *arguments) {
 	link := a.words(func(w string) bool { return strings.Contains(w, ">") })
 	kind := a.words(func(w string) bool { return slices.Contains(packetKinds, w) })

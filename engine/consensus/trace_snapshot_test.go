@@ -26,8 +26,8 @@ func (s *tracePlayer) purge(a *arguments) {
 	s.c.step(s.running(a), &Input{Kind: InputPurge, Index: codec.Index(a.number("to", 0))})
 }
 
-// carry delivers the snapshot that leader from=1 requested for the named node. With crash=on that node crashes after
-// the snapshot is durable, before its core hears of it.
+// carry delivers the snapshot that leader from=1 requested for the named node. With crash=on that
+// node crashes after the snapshot is durable, before its core hears of it.
 func (s *tracePlayer) carry(a *arguments) {
 	to, from := s.running(a), s.node(codec.NodeID(a.number("from", 0)))
 	if from.moves[to.id] == nil {

@@ -11,10 +11,11 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestTraces runs the files in testdata/traces and compares their output word for word. They contain scenarios that
-// depend on the exact order of messages, writes and crashes, in a small language (trace_commands_test.go,
-// trace_network_test.go). They are also the shortest way to see the protocol at work. The checker of the random runs
-// checks every step. -rewrite updates the output; review the diff line by line.
+// TestTraces runs the files in testdata/traces and compares their output word for word. They
+// contain scenarios that depend on the exact order of messages, writes and crashes, in a small
+// language (trace_commands_test.go, trace_network_test.go). They are also the shortest way to see
+// the protocol at work. The checker of the random runs checks every step. -rewrite updates the
+// output; review the diff line by line.
 func TestTraces(t *testing.T) {
 	datadriven.Walk(t, "testdata/traces", func(t *testing.T, path string) {
 		s := newTracePlayer(t)
@@ -22,9 +23,9 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// tracePlayer runs one trace: a cluster in virtual time whose network and disks follow the file. By default packets arrive in
-// order, and disks finish before the next command. Nodes campaign only on command, unless the file says otherwise, so
-// that nothing depends on a random timeout.
+// tracePlayer runs one trace: a cluster in virtual time whose network and disks follow the file. By
+// default packets arrive in order, and disks finish before the next command. Nodes campaign only on
+// command, unless the file says otherwise, so that nothing depends on a random timeout.
 type tracePlayer struct {
 	c    *testCluster
 	mode codec.VoteMode
@@ -149,7 +150,8 @@ type arguments struct {
 	used []bool
 }
 
-// find returns the argument of a key and marks it as used. It prefers one with a value over an equal bare word.
+// find returns the argument of a key and marks it as used. It prefers one with a value over an
+// equal bare word.
 func (a *arguments) find(key string) *datadriven.CmdArg {
 	found := -1
 	for i, arg := range a.list {

@@ -10,15 +10,17 @@ import (
 
 // transferState is a transfer of leadership in progress (thesis 3.10).
 //
-// Proposals continue until the target is close, and are then blocked for at most ElectionTimeoutMin. A target with
-// every committed entry is close, since no client has an answer for later ones. Under full load that includes every
-// node that the quorum needs. Others catch up in rounds: each ends when the target has what was in the log when the
-// round began (thesis 4.2.1). The target is close after a short round.
+// Proposals continue until the target is close, and are then blocked for at most
+// ElectionTimeoutMin. A target with every committed entry is close, since no client has an answer
+// for later ones. Under full load that includes every node that the quorum needs. Others catch up
+// in rounds: each ends when the target has what was in the log when the round began (thesis 4.2.1).
+// The target is close after a short round.
 type transferState struct {
 	to       codec.NodeID // 0 if there is no transfer
 	began    Instant
 	deadline Instant // when the leader abandons the transfer
-	// round is the last entry that the target must have at the end of the current round, which began at roundAt.
+	// round is the last entry that the target must have at the end of the current round, which
+	// began at roundAt.
 	round   codec.Index
 	roundAt Instant
 	// stopped is set once proposals are blocked.
@@ -35,8 +37,8 @@ type transferState struct {
 	askedAt Instant
 }
 
-// transfer starts a transfer. A target that has every entry is told to campaign at once, with votes that ignore this
-// leader's lease.
+// transfer starts a transfer. A target that has every entry is told to campaign at once, with votes
+// that ignore this leader's lease.
 func (c *Core) transfer(in *Input) {
 	to := in.Peer
 	if best := c.nextLeader(); to == 0 && best != nil {
@@ -92,21 +94,22 @@ func (c *Core) setTarget(to codec.NodeID) {
 	}
 }
 
-// remainsVoter reports whether a voter is still one after a change in progress. A permanent joint membership keeps all
-// its voters.
+// remainsVoter reports whether a voter is still one after a change in progress. A permanent joint
+// membership keeps all its voters.
 func (c *Core) remainsVoter(id codec.NodeID) bool {
 	m := c.members.membership
 	return m.Stays(id) || (!m.Transient && m.IsVoter(id))
 }
 
-// StateStays reports whether this leader, or a voter that could lead after it, remains a voter once a change in
-// progress is complete. Only a leader sends snapshots, so a peer that waits for one depends on that.
+// StateStays reports whether this leader, or a voter that could lead after it, remains a voter once
+// a change in progress is complete. Only a leader sends snapshots, so a peer that waits for one
+// depends on that.
 func (c *Core) StateStays() bool {
 	return c.role == Leader && (c.remainsVoter(c.cfg.Node) || c.nextLeader() != nil)
 }
 
-// checkTarget returns the reason why a node can't take over the leadership. A new transfer replaces one whose target is
-// still catching up.
+// checkTarget returns the reason why a node can't take over the leadership. A new transfer replaces
+// one whose target is still catching up.
 func (c *Core) checkTarget(to codec.NodeID) error {
 	i := c.members.position(to)
 	switch {
@@ -130,10 +133,10 @@ func (c *Core) checkTarget(to codec.NodeID) error {
 	return nil
 }
 
-// NextLeaders returns the voters that could best lead after this node, none of them better than another: their state
-// machines keep up equally well, they are equally close to the end of the log, and have the same priority. The one with
-// most of the log comes first. Whoever needs a next leader takes one of these. It returns nil if there is none, and in
-// other roles.
+// NextLeaders returns the voters that could best lead after this node, none of them better than
+// another: their state machines keep up equally well, they are equally close to the end of the log,
+// and have the same priority. The one with most of the log comes first. Whoever needs a next leader
+// takes one of these. It returns nil if there is none, and in other roles.
 func (c *Core) NextLeaders() (equal []codec.NodeID) {
 	first := -1
 	for k := range c.lead.peers {
@@ -171,7 +174,8 @@ func (c *Core) mayLeadNext(i int) bool {
 	return otherOrdinaryVoter && intact && p.follows() && c.alive(p) && c.remainsVoter(p.node)
 }
 
-// compareNext returns whether peer i would be a better (1) or worse (-1) next leader than peer k, or an equal one (0).
+// compareNext returns whether peer i would be a better (1) or worse (-1) next leader than peer k,
+// or an equal one (0).
 func (c *Core) compareNext(i, k int) int {
 	a, b := &c.lead.peers[i], &c.lead.peers[k]
 	// The state machine counts first, since clients get no answer until the leader has applied
@@ -197,9 +201,9 @@ func (c *Core) nextLeader() *progress {
 	return nil
 }
 
-// Successors returns the next leaders of a leader that is about to be closed, nil if the responding nodes can't elect
-// one without it, as in a group of two. A leader that is closed then and soon reopened may resume its leadership
-// ([Config.RestoreLeader]).
+// Successors returns the next leaders of a leader that is about to be closed, nil if the responding
+// nodes can't elect one without it, as in a group of two. A leader that is closed then and soon
+// reopened may resume its leadership ([Config.RestoreLeader]).
 func (c *Core) Successors() []codec.NodeID {
 	if c.role != Leader {
 		return nil
@@ -223,12 +227,12 @@ func (c *Core) Successor() codec.NodeID {
 	return 0
 }
 
-// blocked reports whether this leader refuses proposals, because a transfer target is close or because this node leaves
-// once its removal is committed (thesis 4.2.2).
+// blocked reports whether this leader refuses proposals, because a transfer target is close or
+// because this node leaves once its removal is committed (thesis 4.2.2).
 func (c *Core) blocked() bool { return c.lead.transfer.stopped || c.leaving() }
 
-// advanceTransfer takes the next step of a transfer: it blocks proposals when the target is close, asks it to campaign
-// when it has everything durably, and repeats that, or abandons the transfer.
+// advanceTransfer takes the next step of a transfer: it blocks proposals when the target is close,
+// asks it to campaign when it has everything durably, and repeats that, or abandons the transfer.
 func (c *Core) advanceTransfer() {
 	t := &c.lead.transfer
 	if t.to == 0 {
@@ -258,7 +262,8 @@ func (c *Core) advanceTransfer() {
 	}
 }
 
-// nextAfter returns the next voter to ask, in a circle, after one that was asked to campaign and has not done so.
+// nextAfter returns the next voter to ask, in a circle, after one that was asked to campaign and
+// has not done so.
 func (c *Core) nextAfter(p *progress) *progress {
 	at := c.members.position(p.node)
 	for k := range c.lead.peers {
@@ -270,8 +275,9 @@ func (c *Core) nextAfter(p *progress) *progress {
 	return p
 }
 
-// stopWhenClose blocks proposals when the target, which has the entries up to match, is close. A round counts as short
-// within half an election timeout, which leaves the other half for the election.
+// stopWhenClose blocks proposals when the target, which has the entries up to match, is close. A
+// round counts as short within half an election timeout, which leaves the other half for the
+// election.
 func (c *Core) stopWhenClose(t *transferState, match codec.Index) {
 	took := time.Duration(c.now - t.roundAt)
 	// The commit index covers every committed entry only once this leader has committed its own.
@@ -285,8 +291,8 @@ func (c *Core) stopWhenClose(t *transferState, match codec.Index) {
 	}
 }
 
-// abortTransfer abandons the transfer. The target may receive its request to campaign only now. A blank entry
-// invalidates the request as soon as the target has that entry.
+// abortTransfer abandons the transfer. The target may receive its request to campaign only now. A
+// blank entry invalidates the request as soon as the target has that entry.
 func (c *Core) abortTransfer() {
 	asked := c.lead.transfer.asked
 	c.setTarget(0)
@@ -319,17 +325,19 @@ func (c *Core) targetDeadAt(p *progress) Instant {
 // complete reports whether a peer has acknowledged the whole log and has not lost any of it.
 func (c *Core) complete(p *progress) bool { return p.match == c.log.last.Index && !p.lost }
 
-// askToCampaign asks a peer to campaign at once, with votes that ignore leases. This leader has no lease from then on,
-// until the peer has a later entry than the request names and therefore can't obey it any more.
+// askToCampaign asks a peer to campaign at once, with votes that ignore leases. This leader has no
+// lease from then on, until the peer has a later entry than the request names and therefore can't
+// obey it any more.
 func (c *Core) askToCampaign(p *progress) {
 	p.campaignRequest = c.log.last.Index
 	m := c.request(codec.MessageTransfer, p, c.log.last.Index, c.lead.base)
 	c.sendNow(p.node, codec.LaneControl, m, codec.FrameMeta{})
 }
 
-// transferRequest campaigns on request of the leader. The request is valid only from the leader that this node follows,
-// and for exactly the log that it names, durable here. It is therefore void if the leader has abandoned the transfer
-// and continued. A node that lacks a committed entry refuses, since it could not win.
+// transferRequest campaigns on request of the leader. The request is valid only from the leader
+// that this node follows, and for exactly the log that it names, durable here. It is therefore void
+// if the leader has abandoned the transfer and continued. A node that lacks a committed entry
+// refuses, since it could not win.
 func (c *Core) transferRequest(in *Input) {
 	m := &in.Message
 	hasNamedLog := c.log.last == m.Log && c.log.flushed >= m.Log.Index
@@ -365,8 +373,9 @@ func (c *Core) responsive(p *progress) bool {
 	return p.answered > lately && (p.inflight.n == 0 || p.movedAt > lately)
 }
 
-// transferBackoff limits how often the leadership is transferred to a preferred node. It survives leaderships, because
-// a target that is elected but can't keep the leadership would otherwise be tried over and over.
+// transferBackoff limits how often the leadership is transferred to a preferred node. It survives
+// leaderships, because a target that is elected but can't keep the leadership would otherwise be
+// tried over and over.
 //
 // Owner: the [Core] it is part of.
 type transferBackoff struct {
@@ -385,10 +394,10 @@ func (p *transferBackoff) attempted(cfg *Config, now Instant) {
 	p.at = now.Add(p.wait)
 }
 
-// transferToPreferred transfers the leadership to a caught-up voter of greater priority whose state machine is current.
-// A leader whose own state machine has stalled accepts any priority. A leader that waits for a snapshot accepts any
-// other voter, even while it is leaving: it has no snapshot for peers that lack purged entries, and may need them to
-// commit its removal.
+// transferToPreferred transfers the leadership to a caught-up voter of greater priority whose state
+// machine is current. A leader whose own state machine has stalled accepts any priority. A leader
+// that waits for a snapshot accepts any other voter, even while it is leaving: it has no snapshot
+// for peers that lack purged entries, and may need them to commit its removal.
 func (c *Core) transferToPreferred() {
 	l := &c.lead
 	// The target must have a priority above priorityToBeat, and a state no worse than worstApply.

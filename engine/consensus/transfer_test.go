@@ -31,12 +31,12 @@ func TestProposalsGoOnWhileTheTargetNeedsASnapshot(t *testing.T) {
 	want(t, "requests to campaign", len(to(out.Now, 3, codec.MessageTransfer)), 1)
 }
 
-// uncommittedMax is the maximum number of entries that clients wait for. A target in the quorum has them within half a
-// timeout.
+// uncommittedMax is the maximum number of entries that clients wait for. A target in the quorum has
+// them within half a timeout.
 const uncommittedMax = 10
 
-// underLoad returns a cluster under steady load and a node that was away for long. The node can receive four kilobytes
-// per round trip of 20 ms; clients propose the given part of that.
+// underLoad returns a cluster under steady load and a node that was away for long. The node can
+// receive four kilobytes per round trip of 20 ms; clients propose the given part of that.
 func underLoad(t *testing.T, part float64) (c *testCluster, leader, target *testNode) {
 	c = newTestCluster(t, 1, 3)
 	const window = 4000
@@ -71,7 +71,8 @@ func underLoad(t *testing.T, part float64) (c *testCluster, leader, target *test
 	return c, leader, target
 }
 
-// stoppedFor runs for d or until the target leads, and returns how long the leader refused proposals.
+// stoppedFor runs for d or until the target leads, and returns how long the leader refused
+// proposals.
 func stoppedFor(c *testCluster, leader, target *testNode, d time.Duration) (blocked time.Duration) {
 	since := Never
 	c.run(d, func() bool {
@@ -86,8 +87,8 @@ func stoppedFor(c *testCluster, leader, target *testNode, d time.Duration) (bloc
 	return blocked
 }
 
-// A target that is faster than the load catches up, however far behind it was, and proposals are blocked only at the
-// end.
+// A target that is faster than the load catches up, however far behind it was, and proposals are
+// blocked only at the end.
 func TestTransferConvergesUnderLoad(t *testing.T) {
 	c, leader, target := underLoad(t, 0.8)
 	if behind := leader.core.log.last.Index - target.core.log.last.Index; behind < 50 {
@@ -101,7 +102,8 @@ func TestTransferConvergesUnderLoad(t *testing.T) {
 	}
 }
 
-// A target that answers but never catches up blocks no proposals. The transfer ends at the caller's deadline.
+// A target that answers but never catches up blocks no proposals. The transfer ends at the caller's
+// deadline.
 func TestTransferToANodeThatNeverCatchesUp(t *testing.T) {
 	c, leader, target := underLoad(t, 1.5)
 	c.step(leader, &Input{Kind: InputTransfer, Peer: target.id, Timeout: 5 * time.Second})
@@ -113,8 +115,8 @@ func TestTransferToANodeThatNeverCatchesUp(t *testing.T) {
 	want(t, "role", leader.core.role, Leader)
 }
 
-// Under full load, which the quorum limits, a target needed for the quorum always lags by as much as clients have in
-// flight. It has every entry that clients have an answer for, so it takes over.
+// Under full load, which the quorum limits, a target needed for the quorum always lags by as much
+// as clients have in flight. It has every entry that clients have an answer for, so it takes over.
 func TestTransferUnderFullLoad(t *testing.T) {
 	c, leader, target := underLoad(t, 1.5)
 	third := c.nodes[5-int(leader.id)-int(target.id)]
@@ -130,8 +132,9 @@ func TestTransferUnderFullLoad(t *testing.T) {
 	want(t, "target's role", target.core.role, Leader)
 }
 
-// If the connection to the target breaks while proposals are blocked, it may be dead and the transfer ends. A live
-// target that was already asked can't bypass the leader's lease once it has the next entry.
+// If the connection to the target breaks while proposals are blocked, it may be dead and the
+// transfer ends. A live target that was already asked can't bypass the leader's lease once it has
+// the next entry.
 func TestTransferEndsWithTheTargetsLane(t *testing.T) {
 	l := leading(t, nil)
 	l.step(Input{Kind: InputTransfer, Peer: 2, Timeout: time.Hour})

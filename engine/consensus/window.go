@@ -2,10 +2,11 @@ package consensus
 
 import "time"
 
-// window limits the unacknowledged bytes per peer. It starts at the maximum and shrinks when acknowledgements are late,
-// because the data then only waits in queues. It is halved when a stream breaks with frames in flight. While it holds
-// the leader back and acknowledgements are in time, it doubles per round trip, and grows more slowly above half the
-// size that was too much (slow start and congestion avoidance as in RFC 5681, with delay as the signal as in RFC 6817).
+// window limits the unacknowledged bytes per peer. It starts at the maximum and shrinks when
+// acknowledgements are late, because the data then only waits in queues. It is halved when a stream
+// breaks with frames in flight. While it holds the leader back and acknowledgements are in time, it
+// doubles per round trip, and grows more slowly above half the size that was too much (slow start
+// and congestion avoidance as in RFC 5681, with delay as the signal as in RFC 6817).
 //
 // Owner: the [Core] it is part of.
 type window struct {
@@ -22,8 +23,8 @@ type window struct {
 	late time.Duration
 }
 
-// windowParts is the ratio of the maximum window to the minimum, and also the fraction by which a window grows per
-// round trip after slow start.
+// windowParts is the ratio of the maximum window to the minimum, and also the fraction by which a
+// window grows per round trip after slow start.
 const windowParts = 64
 
 func newWindow(cfg *Config) window {
@@ -32,7 +33,8 @@ func newWindow(cfg *Config) window {
 
 func windowMin(cfg *Config) int { return max(1, cfg.WindowBytesMax/windowParts) }
 
-// lateAfter is how far an acknowledgement may exceed the shortest round trip before it counts as late.
+// lateAfter is how far an acknowledgement may exceed the shortest round trip before it counts as
+// late.
 func lateAfter(cfg *Config) time.Duration { return cfg.ElectionTimeoutMin / 4 }
 
 // groupCommitsMin is how many of a peer's group commits the window has room for: one that is being
@@ -58,8 +60,8 @@ func (w *window) acknowledged(cfg *Config, frames, bytes int, stamp, now Instant
 		// longer, and no window would be small enough.
 		w.base, w.slow = trip, cfg.WindowBytesMax
 	case isLate && frames > 1 && bytes >= w.bytes/groupCommitsMin:
-		// These frames have waited for a sync, and not for the link. With a smaller window each sync
-		// would carry less, and the acknowledgements would be as late.
+		// These frames have waited for a sync, and not for the link. With a smaller window each
+		// sync would carry less, and the acknowledgements would be as late.
 		w.late = 0
 		if w.limits {
 			w.bytes = min(cfg.WindowBytesMax, w.bytes+w.bytes/4)

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// A node with a witness's log must not become an ordinary member, neither by a membership change nor by its initial
-// membership.
+// A node with a witness's log must not become an ordinary member, neither by a membership change
+// nor by its initial membership.
 func TestWitnessLogMakesNoOrdinaryMember(t *testing.T) {
 	m := testMembership(one, 3)
 	m.Nodes[2].Witness = true

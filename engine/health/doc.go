@@ -3,11 +3,12 @@
 //	mux.Handle("/readyz", health.Ready(node))
 //	mux.Handle("/livez", health.Alive(node))
 //
-// Each handler answers 200 and "ok", or 503 and the reason, as plain text. It answers within a second, the default
-// timeout of probes in Kubernetes. [engine.Raft.Ready] and [engine.Raft.Alive] do the same as calls.
+// Each handler answers 200 and "ok", or 503 and the reason, as plain text. It answers within a
+// second, the default timeout of probes in Kubernetes. [engine.Raft.Ready] and [engine.Raft.Alive]
+// do the same as calls.
 //
-// Ready says whether to send clients to the node, and whether a rolling update may go on to the next node. Alive
-// fails only if a restart of the process could help.
+// Ready says whether to send clients to the node, and whether a rolling update may go on to the
+// next node. Alive fails only if a restart of the process could help.
 //
 //	state of the node                          ready  alive  what to do
 //	voter or learner that has caught up        yes    yes    send clients
@@ -25,13 +26,14 @@
 //	mux.Handle("/readyz", health.HostReady(host)) // once all groups are open
 //	mux.Handle("/livez", health.HostAlive(host))
 //
-// A host becomes ready when all its groups have caught up, so that a rolling update waits for them. Later it stays ready while it knows
-// leaders for more than half of its groups: it is then not cut off, and can serve the others.
+// A host becomes ready when all its groups have caught up, so that a rolling update waits for them.
+// Later it stays ready while it knows leaders for more than half of its groups: it is then not cut
+// off, and can serve the others.
 //
 // # New clusters
 //
-// The nodes of a new cluster must be started together, not one after another, because none is ready before a quorum
-// runs. They must also be able to reach one another before they are ready. In Kubernetes, set podManagementPolicy:
-// Parallel and publishNotReadyAddresses: true. [engine.Open] reads the whole log before there is a node to ask, which
-// can take long, so use a startup probe.
+// The nodes of a new cluster must be started together, not one after another, because none is ready
+// before a quorum runs. They must also be able to reach one another before they are ready. In
+// Kubernetes, set podManagementPolicy: Parallel and publishNotReadyAddresses: true. [engine.Open]
+// reads the whole log before there is a node to ask, which can take long, so use a startup probe.
 package health

@@ -9,21 +9,23 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// answerTimeout is a little less than a second, after which a probe would give up without the reason.
+// answerTimeout is a little less than a second, after which a probe would give up without the
+// reason.
 const answerTimeout = 900 * time.Millisecond
 
 // Ready returns a handler that answers 200 if the node can serve clients, else 503 with the reason.
 func Ready(node *engine.Raft) http.Handler { return handler(node.Ready) }
 
-// Alive returns a handler that answers 200 while the node runs, and 503 with the reason if it has stopped or doesn't
-// answer.
+// Alive returns a handler that answers 200 while the node runs, and 503 with the reason if it has
+// stopped or doesn't answer.
 func Alive(node *engine.Raft) http.Handler { return handler(node.Alive) }
 
-// HostReady returns a handler that answers 200 if the host can serve clients, and the next one may be restarted, else 503 with the
-// reason; see [engine.Host.Ready].
+// HostReady returns a handler that answers 200 if the host can serve clients, and the next one may
+// be restarted, else 503 with the reason; see [engine.Host.Ready].
 func HostReady(host *engine.Host) http.Handler { return handler(host.Ready) }
 
-// HostAlive returns a handler that answers 200 while the host runs, and 503 with the reason if it has stopped or doesn't answer.
+// HostAlive returns a handler that answers 200 while the host runs, and 503 with the reason if it
+// has stopped or doesn't answer.
 func HostAlive(host *engine.Host) http.Handler { return handler(host.Alive) }
 
 func handler(check func(context.Context) error) http.Handler {

@@ -17,7 +17,8 @@ type sink struct{}
 
 func (sink) Apply([]engine.Entry, []engine.Result) error { return nil }
 
-// TestHandlers checks the answers for a node that waits for a cluster, one that serves, and one that is closed.
+// TestHandlers checks the answers for a node that waits for a cluster, one that serves, and one
+// that is closed.
 func TestHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := engine.MemoryLog()
@@ -54,7 +55,8 @@ func wantAnswer(t *testing.T, state string, h http.Handler, code int, text strin
 	}
 }
 
-// TestHandlersOfAHost checks the answers for a host whose only group has no quorum, and for one that is closed.
+// TestHandlersOfAHost checks the answers for a host whose only group has no quorum, and for one
+// that is closed.
 func TestHandlersOfAHost(t *testing.T) {
 	t.Parallel()
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "one", Log: engine.MemoryLog(), Listen: "127.0.0.1:0"}})

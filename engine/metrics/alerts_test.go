@@ -12,7 +12,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestAlerts: the rules for Prometheus use only existing series, say what to do, and each fires in a test for promtool.
+// TestAlerts: the rules for Prometheus use only existing series, say what to do, and each fires in
+// a test for promtool.
 func TestAlerts(t *testing.T) {
 	type rule struct {
 		Alert, Expr, For    string

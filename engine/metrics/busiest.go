@@ -9,16 +9,16 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Limits for the choice of groups that get series of their own. A group that is chosen only now and then would leave many series that
-// Prometheus stores for hours.
+// Limits for the choice of groups that get series of their own. A group that is chosen only now and
+// then would leave many series that Prometheus stores for hours.
 const (
 	chooseInterval = 10 * time.Second // however often several servers collect
 	busyLoad       = 0.001            // load from which a group is chosen; an idle one has a tenth of it
 	betterFactor   = 2                // times the load of the group that it replaces
 )
 
-// busiest chooses the groups that get series of their own. On a host with few groups these are all. On others a group needs some load,
-// and a full choice changes by one group at a time.
+// busiest chooses the groups that get series of their own. On a host with few groups these are all.
+// On others a group needs some load, and a full choice changes by one group at a time.
 //
 // Owner: the collector, which guards it.
 type busiest struct {

@@ -12,18 +12,20 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// answerTimeout is how long a collection waits for the node: much longer than a round of its loop, and much shorter
-// than the timeout of Prometheus.
+// answerTimeout is how long a collection waits for the node: much longer than a round of its loop,
+// and much shorter than the timeout of Prometheus.
 const answerTimeout = time.Second
 
-// buckets are the upper bounds of the histograms in seconds: from a hand-over in memory to a hanging disk.
+// buckets are the upper bounds of the histograms in seconds: from a hand-over in memory to a
+// hanging disk.
 var buckets = []float64{
 	.00001, .000025, .00005, .0001, .00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10,
 }
 
 // Collector is a [prometheus.Collector] for one node. Its methods are safe for concurrent use.
 type Collector struct {
-	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines of their own.
+	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines
+	// of their own.
 	mu     sync.Mutex
 	named  bool // shown and times are set
 	shown  shown
@@ -33,9 +35,10 @@ type Collector struct {
 	vitals vitals
 }
 
-// NewCollector returns a collector for the node that will be opened with cfg, whose ClusterID must be set.
-// It adds itself to cfg.Observers. It also turns on the tracing of some proposals; to avoid that, set cfg.Stages to
-// nil afterwards. If the configuration is copied for other nodes, each of them needs a collector of its own.
+// NewCollector returns a collector for the node that will be opened with cfg, whose ClusterID must
+// be set. It adds itself to cfg.Observers. It also turns on the tracing of some proposals; to avoid
+// that, set cfg.Stages to nil afterwards. If the configuration is copied for other nodes, each of
+// them needs a collector of its own.
 //
 // A node without a NodeID generates one when it is opened. Its collector has no series before it is
 // attached.
@@ -152,8 +155,9 @@ func (t *times) collect(to chan<- prometheus.Metric) {
 	t.stages.Collect(to)
 }
 
-// Attach sets the node to collect from. Before that, and after the node has stopped, most series are missing. A node
-// that is reopened in the same process with the same configuration replaces the previous one.
+// Attach sets the node to collect from. Before that, and after the node has stopped, most series
+// are missing. A node that is reopened in the same process with the same configuration replaces the
+// previous one.
 func (c *Collector) Attach(node *engine.Raft) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -113,7 +113,8 @@ func values(f *dto.MetricFamily, label string) map[string]float64 {
 	return all
 }
 
-// TestNames compares names, types, labels and help texts with testdata, because dashboards and alerts depend on them.
+// TestNames compares names, types, labels and help texts with testdata, because dashboards and
+// alerts depend on them.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	w := startWatched(t)
@@ -155,7 +156,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestValues: the values collected from an idle cluster match its nodes and the preceding operations.
+// TestValues: the values collected from an idle cluster match its nodes and the preceding
+// operations.
 func TestValues(t *testing.T) {
 	w := startWatched(t)
 	const puts = 50
@@ -221,8 +223,8 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// TestCollectorWithoutAnAnswer: a node that can't answer or has stopped doesn't delay a collection, and is shown as
-// not running. Other observers are still called.
+// TestCollectorWithoutAnAnswer: a node that can't answer or has stopped doesn't delay a collection,
+// and is shown as not running. Other observers are still called.
 func TestCollectorWithoutAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int64
@@ -280,8 +282,8 @@ func (c *tally) Apply([]engine.Entry, []engine.Result) error {
 	return nil
 }
 
-// TestCollectorsOfOneConfig: nodes opened with copies of one configuration, including the earlier collectors, show
-// only their own times.
+// TestCollectorsOfOneConfig: nodes opened with copies of one configuration, including the earlier
+// collectors, show only their own times.
 func TestCollectorsOfOneConfig(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewPedanticRegistry()
@@ -327,7 +329,8 @@ func TestCollectorsOfOneConfig(t *testing.T) {
 	})
 }
 
-// TestCollectorsOfDrawnIDs: nodes that draw their IDs when they are opened show them, and their times. A collector may be registered before.
+// TestCollectorsOfDrawnIDs: nodes that draw their IDs when they are opened show them, and their
+// times. A collector may be registered before.
 func TestCollectorsOfDrawnIDs(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewRegistry()

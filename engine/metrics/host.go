@@ -10,12 +10,14 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// HostCollector is a [prometheus.Collector] for a host with any number of groups. Its methods are safe for concurrent use.
+// HostCollector is a [prometheus.Collector] for a host with any number of groups. Its methods are
+// safe for concurrent use.
 type HostCollector struct {
 	cluster string
 	drawn   *drawnTimes // nil unless the host generates its ID
 
-	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines of their own.
+	// mu guards the fields below. A lock and not an owner, because registries collect on goroutines
+	// of their own.
 	mu     sync.Mutex
 	named  bool // shown and times are set
 	shown  hostShown
@@ -41,8 +43,9 @@ func NewHostCollector(cfg *engine.HostConfig, busiestMax int) *HostCollector {
 	return c
 }
 
-// Attach sets the host to collect from. Before that, and after the host has stopped, most series are missing. A host that is reopened in
-// the same process with the same configuration replaces the previous one.
+// Attach sets the host to collect from. Before that, and after the host has stopped, most series
+// are missing. A host that is reopened in the same process with the same configuration replaces the
+// previous one.
 func (c *HostCollector) Attach(host *engine.Host) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestClusterIDOfAnyBytes: a collector can be registered for any cluster ID, and different clusters keep different
-// labels.
+// TestClusterIDOfAnyBytes: a collector can be registered for any cluster ID, and different clusters
+// keep different labels.
 func TestClusterIDOfAnyBytes(t *testing.T) {
 	t.Parallel()
 	registry := prometheus.NewPedanticRegistry()

@@ -26,7 +26,8 @@ func TestRebucket(t *testing.T) {
 	}
 }
 
-// TestSchedulerLatency: goroutines that wait behind one that computes appear above the alert's threshold.
+// TestSchedulerLatency: goroutines that wait behind one that computes appear above the alert's
+// threshold.
 func TestSchedulerLatency(t *testing.T) {
 	registry := prometheus.NewPedanticRegistry()
 	openHost(t, registry, 1, 0)

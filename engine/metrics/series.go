@@ -37,8 +37,8 @@ func truth(b bool) float64 {
 	return 0
 }
 
-// labelValue returns s as a label value. Prometheus requires UTF-8, but a cluster ID may contain any bytes. Invalid
-// ones are escaped as in Go, so that different clusters keep different labels.
+// labelValue returns s as a label value. Prometheus requires UTF-8, but a cluster ID may contain
+// any bytes. Invalid ones are escaped as in Go, so that different clusters keep different labels.
 func labelValue(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
@@ -336,7 +336,8 @@ func (s *shown) metrics(to chan<- prometheus.Metric, m *engine.Metrics) {
 	s.process(to, m.WAL, m.Transport)
 }
 
-// process sends the version, and the counters of the log and the transport, each of which may be nil.
+// process sends the version, and the counters of the log and the transport, each of which may be
+// nil.
 func (s *shownProcess) process(to chan<- prometheus.Metric, log *wal.Stats, network *netio.Stats) {
 	to <- prometheus.MustNewConstMetric(s.build, prometheus.GaugeValue, 1, engine.Version())
 	if log != nil {

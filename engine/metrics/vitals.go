@@ -46,15 +46,16 @@ func (v *vitals) collect(to chan<- prometheus.Metric, shown *shownProcess) {
 	}
 }
 
-// askFreeSpace returns the free space, or false if the disk doesn't answer in time. At most one call
-// is in progress, so a disk that hangs costs one goroutine and delays one collection.
+// askFreeSpace returns the free space, or false if the disk doesn't answer in time. At most one
+// call is in progress, so a disk that hangs costs one goroutine and delays one collection.
 func (v *vitals) askFreeSpace() (free engine.FreeSpace, answered bool) {
 	if v.pending != nil && len(v.pending) == 0 {
 		return free, false
 	}
 	if v.pending == nil {
 		answer, source := make(chan engine.FreeSpace, 1), v.source
-		// Goroutine: asks for the free space, one at a time; ends when the operating system answers.
+		// Goroutine: asks for the free space, one at a time; ends when the operating system
+		// answers.
 		go func() { answer <- source.FreeSpace() }() // ends when the system call returns, which nothing can hasten
 		v.pending = answer
 	}

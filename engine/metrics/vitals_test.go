@@ -34,7 +34,8 @@ func (d *hangingDisk) FreeBytes(string) (int64, error) {
 	return freeOnDisk, nil
 }
 
-// TestFreeSpaceOnHangingDisk: the disk holds up one goroutine, and neither the node nor the other series.
+// TestFreeSpaceOnHangingDisk: the disk holds up one goroutine, and neither the node nor the other
+// series.
 func TestFreeSpaceOnHangingDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, log := &hangingDisk{FS: vfs.NewMem(), resumes: make(chan struct{})}, engine.MemoryLog()
@@ -72,7 +73,8 @@ func TestFreeSpaceOnHangingDisk(t *testing.T) {
 	})
 }
 
-// TestEventsBeforeAttach are shown with their time, by a host that draws its ID and by one of its groups.
+// TestEventsBeforeAttach are shown with their time, by a host that draws its ID and by one of its
+// groups.
 func TestEventsBeforeAttach(t *testing.T) {
 	t.Parallel()
 	address, began := loopback.Address(t), unixSeconds(time.Now())

@@ -93,13 +93,14 @@ func groupDir(backup string, group engine.GroupID) string {
 	return filepath.Join(backup, fmt.Sprint(groupPrefix, group))
 }
 
-// lateFile names the empty file that marks a group as created during a backup. The saved catalog may
-// be older than that group, and then does not know that its ID is used.
+// lateFile names the empty file that marks a group as created during a backup. The saved catalog
+// may be older than that group, and then does not know that its ID is used.
 func lateFile(backup string, group engine.GroupID) string {
 	return filepath.Join(backup, fmt.Sprint("late-", group))
 }
 
-// groupsIn returns the groups in a backup of all groups, in ascending order, and none for any other directory.
+// groupsIn returns the groups in a backup of all groups, in ascending order, and none for any other
+// directory.
 func groupsIn(backup string) (groups []engine.GroupID) {
 	if exists(filepath.Join(backup, manifestFile)) || exists(filepath.Join(backup, identityFile)) {
 		return nil
@@ -269,8 +270,8 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string) (
 	return nil, errors.Join(failed...)
 }
 
-// sources waits until the cluster has a leader, and returns the nodes from which a backup can come. A follower is enough: it asks the leader
-// itself, which this program may not reach.
+// sources waits until the cluster has a leader, and returns the nodes from which a backup can come.
+// A follower is enough: it asks the leader itself, which this program may not reach.
 func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error) {
 	var why reason
 	end := startProgress(stderr, "looking for a node that is ready", why.String)
@@ -339,7 +340,8 @@ func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir
 	})
 }
 
-// writeAtomically lets write fill a directory under a temporary name, and then gives it the name dir, which must be empty or not exist.
+// writeAtomically lets write fill a directory under a temporary name, and then gives it the name
+// dir, which must be empty or not exist.
 func writeAtomically(dir string, write func(partial string) error) error {
 	if err := vfs.MkdirAll(vfs.OS{}, filepath.Dir(dir), 0o700); err != nil {
 		return err
@@ -383,7 +385,8 @@ func renameOver(partial, dir string) error {
 	return os.Rename(partial, dir)
 }
 
-// desktopFiles returns the files that macOS or Windows has left in a directory, which may be missing.
+// desktopFiles returns the files that macOS or Windows has left in a directory, which may be
+// missing.
 func desktopFiles(dir string) []string {
 	names, _ := vfs.OS{}.ReadDir(dir)
 	return slices.DeleteFunc(names, func(name string) bool { return !datadir.IsDesktopFile(name) })

@@ -86,7 +86,8 @@ func TestBackupAndRestore(t *testing.T) {
 	other.wantState(1, "one")
 }
 
-// TestSlowBackup: a program's time limits for HTTP requests don't end those that take long because a state is large.
+// TestSlowBackup: a program's time limits for HTTP requests don't end those that take long because
+// a state is large.
 func TestSlowBackup(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(c *running) { c.snapshotRate, c.httpTimeout = 1<<20, 1500*time.Millisecond })
@@ -165,7 +166,8 @@ func TestInterruptedBackup(t *testing.T) {
 	}
 }
 
-// TestForeignBackup: the IDs and data directories of members tell whether a backup is of this cluster.
+// TestForeignBackup: the IDs and data directories of members tell whether a backup is of this
+// cluster.
 func TestForeignBackup(t *testing.T) {
 	one, two := engine.Incarnation{1}, engine.Incarnation{2}
 	saved := engine.NewMembership(engine.Node{ID: 1, Incarnation: one}, engine.Node{ID: 2}, engine.Node{ID: 3, Incarnation: one})

@@ -148,7 +148,8 @@ func (d *deletion) mayHaveLeader() bool {
 	}
 	voters, running := 0, 0
 	for _, m := range d.survey.best.Members {
-		// An earlier run was interrupted, and the remaining hosts may not have heard of their removal.
+		// An earlier run was interrupted, and the remaining hosts may not have heard of their
+		// removal.
 		if slices.ContainsFunc(d.hosts, func(h deletionHost) bool { return h.Node == m.ID && h.Deleted }) {
 			return false
 		}

@@ -175,8 +175,8 @@ func TestDeleteGroupContinues(t *testing.T) {
 func TestDeleteGroupReportsSnapshotsThatAreLeft(t *testing.T) {
 	t.Parallel()
 	d := startDeleters(t)
-	// Not even root can delete a file if it is a folder with something in it. Like a missing permission,
-	// that counts as a refusal.
+	// Not even root can delete a file if it is a folder with something in it. Like a missing
+	// permission, that counts as a refusal.
 	obstacle := filepath.Join(d.dir, "3", "snapshot", "2", "restore.TEMP", "obstacle")
 	if err := os.MkdirAll(obstacle, 0o700); err != nil {
 		t.Fatal(err)
@@ -223,8 +223,8 @@ func TestDeleteGroupOnAnOlderHost(t *testing.T) {
 	}
 }
 
-// TestBackupOfAGroupThatHasMoved off the host in --at: it is saved while it runs, and missed while it
-// is closed, until all hosts that answer have deleted it.
+// TestBackupOfAGroupThatHasMoved off the host in --at: it is saved while it runs, and missed while
+// it is closed, until all hosts that answer have deleted it.
 func TestBackupOfAGroupThatHasMoved(t *testing.T) {
 	t.Parallel()
 	d := startDeleters(t)

@@ -316,7 +316,8 @@ func printJSON(w io.Writer, v any) error {
 	return out.Encode(v)
 }
 
-// readable returns text as it is, except for control codes, which are escaped. Anything else becomes hex digits.
+// readable returns text as it is, except for control codes, which are escaped. Anything else
+// becomes hex digits.
 func readable(data []byte) string {
 	if !utf8.Valid(data) {
 		return "hex:" + hex.EncodeToString(data)
@@ -343,7 +344,8 @@ func readable(data []byte) string {
 	return b.String()
 }
 
-// isControl reports whether a terminal may not show a character as text. The joiners are part of words and emoji.
+// isControl reports whether a terminal may not show a character as text. The joiners are part of
+// words and emoji.
 func isControl(r rune) bool { return !unicode.IsGraphic(r) && r != '\u200c' && r != '\u200d' }
 
 // counted returns a node whose reading shows progress until end is called.

@@ -19,12 +19,12 @@
 //	millrace lift-floor [NODE...]       show why nodes with restored disks don't vote; --accept-loss lets them vote
 //	millrace delete-group --group ID    show which hosts have a group; --accept-loss deletes it on all of them
 //
-// The command finds the members by the URLs that they publish in [engine.Config].MemberData. Without
-// those, it assumes the same offset between the Raft port and the HTTP port on every node.
+// The command finds the members by the URLs that they publish in [engine.Config].MemberData.
+// Without those, it assumes the same offset between the Raft port and the HTTP port on every node.
 //
 // All of them continue if the leader changes meanwhile, and are safe to repeat, except that each
-// restore discards the writes since its backup again. If the program has several groups, status shows
-// a line for each, and the others need --group.
+// restore discards the writes since its backup again. If the program has several groups, status
+// shows a line for each, and the others need --group.
 //
 // These work on files and need no running node. All but the last two only read:
 //
@@ -46,15 +46,18 @@
 //	recover                Recover or RecoverHost; --until is StoppedNode.UpTo
 //	import                 Import or ImportHost
 //
-// "millrace help COMMAND" explains each command with its flags, and "millrace completion" prints a script that completes them in a shell.
+// "millrace help COMMAND" explains each command with its flags, and "millrace completion" prints a
+// script that completes them in a shell.
 //
-// Results go to standard output, as text or with --json as JSON lines; progress, warnings and errors go to standard error. Exit codes:
+// Results go to standard output, as text or with --json as JSON lines; progress, warnings and
+// errors go to standard error. Exit codes:
 //
 //	0    done
 //	1    failed: no node answers, a directory can't be read or written, its data is damaged, or its node is running
 //	2    a command, an argument or a flag is wrong, the cluster refuses it, or the requested data does not exist
 //	3    recover found another directory that holds more data
 //
-// Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a running cluster. describe.go turns what the
-// engine returns about files into output. stuck.go finds leaders that commit nothing.
+// Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a
+// running cluster. describe.go turns what the engine returns about files into output. stuck.go
+// finds leaders that commit nothing.
 package main

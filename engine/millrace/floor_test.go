@@ -59,7 +59,8 @@ func TestLiftFloor(t *testing.T) {
 		}
 		c.stop(1)
 	}
-	// If node 2 led before node 1 knows of its rollback, it would fill node 1's log, and no floor would remain.
+	// If node 2 led before node 1 knows of its rollback, it would fill node 1's log, and no floor
+	// would remain.
 	c.do("transfer", "3")
 	c.stop(3)
 	c.stop(2)

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// startHost opens a host with groups 1 and 2. It listens for others at port+id, and for this program ten ports higher.
+// startHost opens a host with groups 1 and 2. It listens for others at port+id, and for this
+// program ten ports higher.
 func startHost(t *testing.T, port, id int) (groups [2]*engine.Raft, states [2]*lines) {
 	t.Helper()
 	host, err := engine.OpenHost(engine.HostConfig{Config: engine.Config{
@@ -45,7 +46,8 @@ func startHost(t *testing.T, port, id int) (groups [2]*engine.Raft, states [2]*l
 	return groups, states
 }
 
-// TestGroups: on hosts with several groups, status shows all, and the other commands operate the one that is named.
+// TestGroups: on hosts with several groups, status shows all, and the other commands operate the
+// one that is named.
 func TestGroups(t *testing.T) {
 	t.Parallel()
 	port, backup := loopback.Ports(t, 20), filepath.Join(t.TempDir(), "backup")

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestHostComesBackFromItsBackup: one command saves all groups, one puts them back, and one makes a new host of them.
+// TestHostComesBackFromItsBackup: one command saves all groups, one puts them back, and one makes a
+// new host of them.
 func TestHostComesBackFromItsBackup(t *testing.T) {
 	t.Parallel()
 	port, dir := loopback.Ports(t, 20), t.TempDir()

@@ -347,7 +347,8 @@ func contentsOf(t *testing.T, dirs ...string) map[string]string {
 	return all
 }
 
-// TestRecoverFromTheMostComplete: a directory that holds less than another one near it is refused, unless that is wanted.
+// TestRecoverFromTheMostComplete: a directory that holds less than another one near it is refused,
+// unless that is wanted.
 func TestRecoverFromTheMostComplete(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -391,7 +392,8 @@ func TestRecoverFromTheMostComplete(t *testing.T) {
 	}
 }
 
-// TestMissingEnd: if the newest file of a log is lost, the operator must learn that before and during a recovery.
+// TestMissingEnd: if the newest file of a log is lost, the operator must learn that before and
+// during a recovery.
 func TestMissingEnd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -593,7 +595,8 @@ type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
 
-// TestLostOutputIsAFailure: a script that writes a report to a file must not take half of it for the whole.
+// TestLostOutputIsAFailure: a script that writes a report to a file must not take half of it for
+// the whole.
 func TestLostOutputIsAFailure(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

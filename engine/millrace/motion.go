@@ -73,8 +73,9 @@ func (e stuckError) Error() string {
 	return fmt.Sprintf("gave up after %v without progress", time.Duration(e))
 }
 
-// watchRequest returns a context for a long request to a node. It ends when no bytes have moved and the node has not answered other requests for
-// c.timeout. While no bytes move, tell says what the node is doing. Call end when the request is over.
+// watchRequest returns a context for a long request to a node. It ends when no bytes have moved and
+// the node has not answered other requests for c.timeout. While no bytes move, tell says what the
+// node is doing. Call end when the request is over.
 func (c *cluster) watchRequest(ctx context.Context, address string, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup

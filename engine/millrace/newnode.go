@@ -30,7 +30,8 @@ func (n *newNode) addFlags(cmd *cobra.Command, snapshotDir, id, cluster string) 
 	addJSON(cmd, &n.asJSON)
 }
 
-// ready is the result of a command that made a node. Its JSON form is part of the interface of this program.
+// ready is the result of a command that made a node. Its JSON form is part of the interface of this
+// program.
 type ready struct {
 	Directory string        `json:"directory"`
 	Cluster   string        `json:"cluster"`
@@ -71,7 +72,8 @@ func (n *newNode) print(w io.Writer, r ready) error {
 // directories returns where the new node's files will be.
 func (n *newNode) directories() []string { return []string{n.cfg.Dir, n.cfg.SnapshotDir} }
 
-// clear deletes what an interrupted recover or import has left in the directories for the new node, so that the command can be repeated.
+// clear deletes what an interrupted recover or import has left in the directories for the new node,
+// so that the command can be repeated.
 func (n *newNode) clear() error {
 	target := offline.Target{
 		Log:       wal.Config{Dir: n.cfg.Dir},
@@ -100,9 +102,10 @@ func (n *newNode) checkEmpty() error {
 	return err
 }
 
-// failed deletes the unfinished files that an error of the engine has left, and returns the error to
-// print. The directory was empty at first, but another command may have taken it since, so failed
-// never advises the operator to delete it: repeating the command removes only unfinished files.
+// failed deletes the unfinished files that an error of the engine has left, and returns the error
+// to print. The directory was empty at first, but another command may have taken it since, so
+// failed never advises the operator to delete it: repeating the command removes only unfinished
+// files.
 func (n *newNode) failed(err error) error {
 	switch {
 	case errors.Is(err, vfs.ErrLocked):

@@ -14,8 +14,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestLoserSparesWinner: of two commands that make a node in one directory, the one that fails neither
-// deletes the other's files nor tells the operator to, whether the other has finished or not.
+// TestLoserSparesWinner: of two commands that make a node in one directory, the one that fails
+// neither deletes the other's files nor tells the operator to, whether the other has finished or
+// not.
 func TestLoserSparesWinner(t *testing.T) {
 	t.Parallel()
 	// In virtual time, since each attempt at a held lock waits two seconds.

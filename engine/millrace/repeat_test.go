@@ -99,7 +99,8 @@ func TestWaitForHungMember(t *testing.T) {
 	}
 }
 
-// TestStrayCopy: status shows the member at its address, and beside it the process that runs on a copy of its data.
+// TestStrayCopy: status shows the member at its address, and beside it the process that runs on a
+// copy of its data.
 func TestStrayCopy(t *testing.T) {
 	t.Parallel()
 	follower := func(address, state string) string {
@@ -114,8 +115,9 @@ func TestStrayCopy(t *testing.T) {
 	}
 }
 
-// TestClusterOfItsOwn: a member that lost its disk has begun another cluster under the same name, and leads that at its old address. Whichever
-// node is asked first, it is neither the member nor the source of a backup.
+// TestClusterOfItsOwn: a member that lost its disk has begun another cluster under the same name,
+// and leads that at its old address. Whichever node is asked first, it is neither the member nor
+// the source of a backup.
 func TestClusterOfItsOwn(t *testing.T) {
 	t.Parallel()
 	stray := fake(t, `{"cluster": "a", "group": 1, "node": 1, "address": "a:1", "role": "leader", "leader": 1, "term": 9, "last": 9,
@@ -133,7 +135,8 @@ func TestClusterOfItsOwn(t *testing.T) {
 	}
 }
 
-// TestFormerLeader: between two leaders, or without a quorum, status says that none leads, and which voters don't answer.
+// TestFormerLeader: between two leaders, or without a quorum, status says that none leads, and
+// which voters don't answer.
 func TestFormerLeader(t *testing.T) {
 	t.Parallel()
 	node := fake(t, `{"cluster": "a", "group": 1, "node": 1, "role": "candidate", "leader": 1, "term": 2, "members": [{"id": 1, "role": "voter"}]}`, http.NotFound)
@@ -154,8 +157,8 @@ func TestFormerLeader(t *testing.T) {
 	}
 }
 
-// TestBackupFromFollower: a backup needs only one node that the command reaches, as through a forwarded port. If it can't be written here, no
-// other node is asked.
+// TestBackupFromFollower: a backup needs only one node that the command reaches, as through a
+// forwarded port. If it can't be written here, no other node is asked.
 func TestBackupFromFollower(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -176,7 +179,8 @@ func TestBackupFromFollower(t *testing.T) {
 	}
 }
 
-// TestBackupIntoMountedDirectory: a directory that can't be replaced is refused before anything is saved.
+// TestBackupIntoMountedDirectory: a directory that can't be replaced is refused before anything is
+// saved.
 func TestBackupIntoMountedDirectory(t *testing.T) {
 	t.Chdir(t.TempDir()) // which can't be removed by the name "." either
 	node := fake(t, "", func(http.ResponseWriter, *http.Request) { t.Error("a node is asked") })
@@ -200,7 +204,8 @@ func TestCompletionOfMembers(t *testing.T) {
 	}
 }
 
-// TestRestoreWithNextLeader: if the leader dies while it receives the state, the next one gets it. If it still leads, the connection is at fault.
+// TestRestoreWithNextLeader: if the leader dies while it receives the state, the next one gets it.
+// If it still leads, the connection is at fault.
 func TestRestoreWithNextLeader(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -19,7 +19,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// running is a cluster whose node n listens for others at port+n, and for this program ten ports higher.
+// running is a cluster whose node n listens for others at port+n, and for this program ten ports
+// higher.
 type running struct {
 	*testing.T
 	name  string
@@ -28,11 +29,13 @@ type running struct {
 	nodes map[int]*served
 	flags []string         // of each command
 	signs *trust.Authority // of the nodes' certificates, nil for plain connections
-	// snapshotRate limits how many bytes of a snapshot are written each second, 0 for the usual rate.
+	// snapshotRate limits how many bytes of a snapshot are written each second, 0 for the usual
+	// rate.
 	snapshotRate int
 	// full is the node whose snapshots find a full disk, 0 for none.
 	full int
-	// httpTimeout is the time limit for requests and answers that the program gives its HTTP server, 0 for none.
+	// httpTimeout is the time limit for requests and answers that the program gives its HTTP
+	// server, 0 for none.
 	httpTimeout time.Duration
 	// entryTime is the setting of all nodes.
 	entryTime time.Duration
@@ -148,7 +151,8 @@ func (c *running) stop(id int) {
 	}
 }
 
-// do runs a command that must succeed, and returns its output. It knows only the address of a node that runs.
+// do runs a command that must succeed, and returns its output. It knows only the address of a node
+// that runs.
 func (c *running) do(args ...string) string {
 	c.Helper()
 	out, _ := c.ends(0, args...)
@@ -184,7 +188,8 @@ func (c *running) wantMembers(want string) {
 	}
 }
 
-// TestRunningCluster: from the address of any node, the command finds all, and changes the members as asked, also when it is repeated.
+// TestRunningCluster: from the address of any node, the command finds all, and changes the members
+// as asked, also when it is repeated.
 func TestRunningCluster(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(c *running) { c.steady = true })
@@ -228,7 +233,8 @@ func TestRunningCluster(t *testing.T) {
 	c.wantMembers("[majority of [1 2]]")
 }
 
-// TestLostVolume: one command replaces a node that has lost its disk, without a moment with fewer nodes.
+// TestLostVolume: one command replaces a node that has lost its disk, without a moment with fewer
+// nodes.
 func TestLostVolume(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -245,7 +251,8 @@ func TestLostVolume(t *testing.T) {
 	}
 }
 
-// TestNoQuorumIsLeftToChance: a node can't be removed if too few of the others answer, and status names those.
+// TestNoQuorumIsLeftToChance: a node can't be removed if too few of the others answer, and status
+// names those.
 func TestNoQuorumIsLeftToChance(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -271,7 +278,8 @@ func TestNoQuorumIsLeftToChance(t *testing.T) {
 	}
 }
 
-// TestWrongNodes: add says at once why a node can't become a member, and leaves the members as they were.
+// TestWrongNodes: add says at once why a node can't become a member, and leaves the members as they
+// were.
 func TestWrongNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/admin"
 )
 
-// TestSnapshotsToMakeRoom: the command deletes from the logs what the snapshots have, and ends at the first node whose disk is full.
+// TestSnapshotsToMakeRoom: the command deletes from the logs what the snapshots have, and ends at
+// the first node whose disk is full.
 func TestSnapshotsToMakeRoom(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(c *running) { c.full = 2 })
@@ -34,7 +35,8 @@ func TestSnapshotsToMakeRoom(t *testing.T) {
 	}
 }
 
-// TestStateWithoutRoom: a client that still sends a state gets the reason why the node does not want the rest.
+// TestStateWithoutRoom: a client that still sends a state gets the reason why the node does not
+// want the rest.
 func TestStateWithoutRoom(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, func(c *running) { c.full = 1 })

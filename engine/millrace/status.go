@@ -112,8 +112,8 @@ type reportMember struct {
 	Snapshot  engine.Index `json:"snapshot,omitempty"`
 }
 
-// reports describes each group with the named members, or with all. If wait is set, it asks until they are ready, and may return both
-// reports and an error.
+// reports describes each group with the named members, or with all. If wait is set, it asks until
+// they are ready, and may return both reports and an error.
 func (c *cluster) reports(ctx context.Context, stderr io.Writer, names []string, wait bool) ([]*report, error) {
 	var why reason
 	end := startProgress(stderr, "asking the nodes", why.String)
@@ -189,7 +189,8 @@ func unready(reports []*report) error {
 	return errors.New(strings.TrimSuffix("not every member is ready: "+strings.Join(names, " "), ": "))
 }
 
-// reportAll leaves out groups without any of the named members. Each name must be that of a member somewhere.
+// reportAll leaves out groups without any of the named members. Each name must be that of a member
+// somewhere.
 func reportAll(all []*survey, names []string) (reports []*report, err error) {
 	for _, name := range names {
 		if !isMember(all, name) {
@@ -295,7 +296,8 @@ func (r *report) write(w io.Writer, named bool) {
 	}
 }
 
-// writeVersions prints the version and protocol level of the members that have answered, with one line for all that are alike.
+// writeVersions prints the version and protocol level of the members that have answered, with one
+// line for all that are alike.
 func writeVersions(w io.Writer, reports ...*report) {
 	var kinds []string
 	nodes, needed := map[string][]engine.NodeID{}, engine.Level(0)

@@ -33,7 +33,8 @@ func TestWaitForNodeThatJoins(t *testing.T) {
 			t.Errorf("status --wait %s prints\n%s", name, out)
 		}
 	}
-	// A learner can serve clients before it votes, but removing another node then would cost a voter.
+	// A learner can serve clients before it votes, but removing another node then would cost a
+	// voter.
 	promoted := growing(t, `"role": "learner", "promote": true`, `"role": "learner", "promote": true`, `"role": "voter"`)
 	if out, _ := millrace(t, 0, "status", "--wait", "--timeout", "10m", "2", "--at", promoted); strings.Contains(out, "learner") {
 		t.Errorf("status --wait ends before the node votes:\n%s", out)

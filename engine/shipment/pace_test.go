@@ -45,7 +45,8 @@ func TestPaceLimitsOnlyWhileWritesWait(t *testing.T) {
 	}
 }
 
-// TestReceiverSetsThePace: a sender without a limit follows its peer's rate, and repeats nothing. The peer has smaller chunks.
+// TestReceiverSetsThePace: a sender without a limit follows its peer's rate, and repeats nothing.
+// The peer has smaller chunks.
 func TestReceiverSetsThePace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, l := openSide(t, vfs.NewMem()), openSide(t, vfs.NewMem()), newLink(t)

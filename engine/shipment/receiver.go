@@ -15,21 +15,25 @@ import (
 type ReceiverConfig struct {
 	// Store holds the files; nil on a witness, which only accepts bases.
 	Store *snapshot.Store
-	// AcceptsBase says whether a node with a Store accepts a base without a state. A step calls it. Nil: never.
+	// AcceptsBase says whether a node with a Store accepts a base without a state. A step calls it.
+	// Nil: never.
 	AcceptsBase func(*codec.LogBase) bool
-	// QueueBytesMax bounds the chunks that wait to be written; a single one always fits. Others are dropped.
+	// QueueBytesMax bounds the chunks that wait to be written; a single one always fits. Others are
+	// dropped.
 	QueueBytesMax int
 	// Send sends packets on the snapshot stream. It must not block.
 	Send func([]codec.Packet)
-	// Complete is called by a step when a snapshot is complete, verified and durable, and again each time its sender
-	// asks about it. It returns false if the file is missing or damaged; it is then received again.
+	// Complete is called by a step when a snapshot is complete, verified and durable, and again
+	// each time its sender asks about it. It returns false if the file is missing or damaged; it is
+	// then received again.
 	Complete func(Arrival) bool
-	// Admit says whether a part of a snapshot may be written now. If not, call [Receiver.Wake] once it may. Ended is called when
-	// the snapshot is complete or refused. Steps call both. Nil: always.
+	// Admit says whether a part of a snapshot may be written now. If not, call [Receiver.Wake] once
+	// it may. Ended is called when the snapshot is complete or refused. Steps call both. Nil:
+	// always.
 	Admit func() bool
 	Ended func()
-	// Pace, if not nil, sets the rate at which chunks are written, for the sake of this node's log. The sender's window passes
-	// that rate on.
+	// Pace, if not nil, sets the rate at which chunks are written, for the sake of this node's log.
+	// The sender's window passes that rate on.
 	Pace *Pace
 	// Logger logs refused snapshots with the reason.
 	Logger *slog.Logger
@@ -46,9 +50,11 @@ type Arrival struct {
 	Message codec.Message
 }
 
-// Receiver receives snapshots from a node's leader. It keeps an incomplete one until another one comes.
+// Receiver receives snapshots from a node's leader. It keeps an incomplete one until another one
+// comes.
 //
-// Owner: its steps. mu guards the queue, because the member's rounds fill it and must not wait for a disk.
+// Owner: its steps. mu guards the queue, because the member's rounds fill it and must not wait for
+// a disk.
 type Receiver struct {
 	cfg     ReceiverConfig
 	running *Running // nil before the first chunk; written by Take, with mu locked
@@ -115,8 +121,8 @@ func NewReceiver(cfg ReceiverConfig) *Receiver {
 	return r
 }
 
-// Take queues a chunk that came under the node's current vote, which the reply contains. It returns an error if the
-// chunk can't be decoded. A chunk beyond the queue's limit is dropped and counted.
+// Take queues a chunk that came under the node's current vote, which the reply contains. It returns
+// an error if the chunk can't be decoded. A chunk beyond the queue's limit is dropped and counted.
 func (r *Receiver) Take(p *codec.Packet, vote codec.Vote) error {
 	chunk, err := codec.ReadSnapshotChunk(p.Data.Payload(), p.Message.Log)
 	if err != nil {
@@ -136,7 +142,8 @@ func (r *Receiver) Take(p *codec.Packet, vote codec.Vote) error {
 	return nil
 }
 
-// Wake tries again to write a chunk that was not admitted. It may be called from any goroutine. The sender asks again anyway.
+// Wake tries again to write a chunk that was not admitted. It may be called from any goroutine. The
+// sender asks again anyway.
 func (r *Receiver) Wake() {
 	r.mu.Lock()
 	running := r.running
@@ -180,8 +187,8 @@ func (r *Receiver) Dropped() uint64 {
 	return r.dropped
 }
 
-// Close stops the receiver and waits for its last step. An incomplete snapshot stays on disk, unless it is a draft. Close
-// must be called from the same goroutine as Take.
+// Close stops the receiver and waits for its last step. An incomplete snapshot stays on disk,
+// unless it is a draft. Close must be called from the same goroutine as Take.
 func (r *Receiver) Close() {
 	r.mu.Lock()
 	r.closed, r.queue, r.bytes = true, nil, 0
@@ -240,7 +247,8 @@ func (r *Receiver) pay() time.Duration {
 	return wait
 }
 
-// next returns the next chunk, a zero queuedChunk if none waits, and false once the receiver is closed.
+// next returns the next chunk, a zero queuedChunk if none waits, and false once the receiver is
+// closed.
 func (r *Receiver) next() (p queuedChunk, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -253,8 +261,9 @@ func (r *Receiver) next() (p queuedChunk, ok bool) {
 	return p, !r.closed
 }
 
-// take writes a chunk and replies. The acknowledged bytes may not be synced: a peer that loses power continues from
-// what its disk kept, and the file only counts once it is complete and durable.
+// take writes a chunk and replies. The acknowledged bytes may not be synced: a peer that loses
+// power continues from what its disk kept, and the file only counts once it is complete and
+// durable.
 func (r *Receiver) take(p *queuedChunk) {
 	held, err := r.write(p)
 	r.owed += len(p.chunk.Bytes)
@@ -267,8 +276,8 @@ func (r *Receiver) take(p *queuedChunk) {
 			r.refused = p.chunk.ID
 			r.cfg.Logger.Warn("snapshot refused", "peer", p.peer, "snapshot", p.message.Log, "bytes", p.chunk.ID.Size, "held", held, "error", err)
 		}
-		// A refusal with all bytes held tells the sender to verify its copy. An unknown version may be a damaged byte on
-		// its disk, but a failed sync here is not.
+		// A refusal with all bytes held tells the sender to verify its copy. An unknown version may
+		// be a damaged byte on its disk, but a failed sync here is not.
 		if errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion) {
 			held = max(held, p.chunk.ID.Size)
 		} else if complete && held > 0 {
@@ -293,7 +302,8 @@ func (r *Receiver) take(p *queuedChunk) {
 	}
 }
 
-// mustWait reports whether a chunk can't be written yet. It is then kept until it can be, or another one comes.
+// mustWait reports whether a chunk can't be written yet. It is then kept until it can be, or
+// another one comes.
 func (r *Receiver) mustWait(p *queuedChunk) bool {
 	r.waits = queuedChunk{}
 	if r.cfg.Admit == nil || r.cfg.Store == nil || p.chunk.Base != nil || r.finished != nil && r.finished.ID() == p.chunk.ID || r.cfg.Admit() {
@@ -303,7 +313,8 @@ func (r *Receiver) mustWait(p *queuedChunk) bool {
 	return true
 }
 
-// askAgain sends a reply to a chunk that must wait. It answers none of the sender's requests, but shows that this node is alive.
+// askAgain sends a reply to a chunk that must wait. It answers none of the sender's requests, but
+// shows that this node is alive.
 func (r *Receiver) askAgain(p *queuedChunk) {
 	held := int64(0)
 	if r.continues(p) {
@@ -314,8 +325,8 @@ func (r *Receiver) askAgain(p *queuedChunk) {
 	r.cfg.Send([]codec.Packet{wait})
 }
 
-// write writes a chunk and returns how many bytes of its snapshot are held afterwards, even if the chunk was not the
-// next one. After the last byte it completes the snapshot.
+// write writes a chunk and returns how many bytes of its snapshot are held afterwards, even if the
+// chunk was not the next one. After the last byte it completes the snapshot.
 func (r *Receiver) write(p *queuedChunk) (held int64, err error) {
 	id := p.chunk.ID
 	switch {

@@ -19,36 +19,42 @@ const draftPollEvery = 10 * time.Millisecond
 // SenderConfig configures a [Sender]. All fields are required unless they say otherwise.
 type SenderConfig struct {
 	Peer codec.NodeID
-	// Header has the fields of every message: kind, group, vote, mode and the snapshot's log ID. The sender sets Stream
-	// and Stamp.
+	// Header has the fields of every message: kind, group, vote, mode and the snapshot's log ID.
+	// The sender sets Stream and Stamp.
 	Header codec.Message
-	// ID identifies the snapshot, and Open opens its file. A step calls Open, and a later one closes the file.
+	// ID identifies the snapshot, and Open opens its file. A step calls Open, and a later one
+	// closes the file.
 	ID   codec.SnapshotID
 	Open func() (File, error)
-	// Draft, if not 0, is the [codec.SnapshotChunk].Draft of all chunks. ID may then have only its log ID, and Written reports the
-	// progress of the writer, as [snapshot.Draft.Written] does. Open is called again once the snapshot is complete.
+	// Draft, if not 0, is the [codec.SnapshotChunk].Draft of all chunks. ID may then have only its
+	// log ID, and Written reports the progress of the writer, as [snapshot.Draft.Written] does.
+	// Open is called again once the snapshot is complete.
 	Draft   uint64
 	Written func() (bytes int64, id codec.SnapshotID, err error)
-	// Base is sent alone, without a file, to a witness, which has no state. ID then has only its log ID, and Open is
-	// nil. Nil for other peers.
+	// Base is sent alone, without a file, to a witness, which has no state. ID then has only its
+	// log ID, and Open is nil. Nil for other peers.
 	Base *codec.LogBase
 	// ChunkBytes is the number of bytes per message, at most [codec.SnapshotChunkBytesMax].
 	ChunkBytes int
-	// WindowBytes bounds the bytes that are sent but not yet written by the peer. It is at least ChunkBytes.
+	// WindowBytes bounds the bytes that are sent but not yet written by the peer. It is at least
+	// ChunkBytes.
 	WindowBytes int
-	// Limit is shared by all senders of a node. Its burst must be at least ChunkBytes. Nil for no limit.
+	// Limit is shared by all senders of a node. Its burst must be at least ChunkBytes. Nil for no
+	// limit.
 	Limit *rate.Limiter
 	// Pace, if not nil, sets the rate instead of Limit.
 	Pace *Pace
-	// RetryMin and RetryMax bound the time between two requests for how much the peer holds. The sender asks at the start,
-	// after a broken connection, and when a reply takes twice as long as usual: the peer drops what it has no room for.
+	// RetryMin and RetryMax bound the time between two requests for how much the peer holds. The
+	// sender asks at the start, after a broken connection, and when a reply takes twice as long as
+	// usual: the peer drops what it has no room for.
 	RetryMin, RetryMax time.Duration
 	// SilenceMax is how long the peer may answer nothing before the sender stops.
 	SilenceMax time.Duration
-	// Send sends packets on the snapshot stream, directly, so that chunks don't pass through the member's rounds. It
-	// must not block.
+	// Send sends packets on the snapshot stream, directly, so that chunks don't pass through the
+	// member's rounds. It must not block.
 	Send func([]codec.Packet)
-	// Ended is called once by a step with the reason why the sender stopped, unless [Sender.Stop] stopped it.
+	// Ended is called once by a step with the reason why the sender stopped, unless [Sender.Stop]
+	// stopped it.
 	Ended func(error)
 	// Drive runs the sender, and Now is its clock.
 	Drive Driver
@@ -63,8 +69,8 @@ type File interface {
 
 // Sender sends one snapshot to one peer.
 //
-// Owner: its steps. mu guards the fields that the member's rounds set, or that other goroutines read, because those
-// must not wait for a disk.
+// Owner: its steps. mu guards the fields that the member's rounds set, or that other goroutines
+// read, because those must not wait for a disk.
 type Sender struct {
 	cfg     SenderConfig
 	running Running
@@ -165,8 +171,8 @@ func (s *Sender) Progress() Progress {
 // Vote returns the vote under which it sends.
 func (s *Sender) Vote() codec.Vote { return s.cfg.Header.Vote }
 
-// Stop stops the sender without waiting for it. [SenderConfig.Ended] is not called afterwards, but may still be
-// running.
+// Stop stops the sender without waiting for it. [SenderConfig.Ended] is not called afterwards, but
+// may still be running.
 func (s *Sender) Stop() {
 	s.mu.Lock()
 	s.stopped = true
@@ -174,8 +180,9 @@ func (s *Sender) Stop() {
 	s.running.Wake()
 }
 
-// step sends what it can, and returns the time until the next step. Once everything is sent it still asks now and then:
-// the peer may have lost something, or this node's core may not have heard that the snapshot is installed.
+// step sends what it can, and returns the time until the next step. Once everything is sent it
+// still asks now and then: the peer may have lost something, or this node's core may not have heard
+// that the snapshot is installed.
 func (s *Sender) step() (again time.Duration, over bool) {
 	s.mu.Lock()
 	stopped := s.stopped
@@ -225,8 +232,8 @@ func (s *Sender) send() (again time.Duration, err error) {
 // isDraft reports whether the snapshot is still being written, as far as the sender knows.
 func (s *Sender) isDraft() bool { return s.cfg.Draft != 0 && s.id.Size == 0 }
 
-// followWriter finds out how much of a draft can be sent. Once it is complete, its file is closed: opening it again keeps it from
-// being deleted.
+// followWriter finds out how much of a draft can be sent. Once it is complete, its file is closed:
+// opening it again keeps it from being deleted.
 func (s *Sender) followWriter() error {
 	if !s.isDraft() {
 		return nil
@@ -246,7 +253,8 @@ func (s *Sender) followWriter() error {
 	return nil
 }
 
-// fileError returns the sender's error for one of its file. That of a draft may be gone before its writer knows.
+// fileError returns the sender's error for one of its file. That of a draft may be gone before its
+// writer knows.
 func (s *Sender) fileError(err error) error {
 	if s.isDraft() {
 		return fmt.Errorf("%w: %w", ErrAbandoned, err)
@@ -260,8 +268,9 @@ func (s *Sender) heldNow() int64 {
 	return s.held
 }
 
-// listen handles the newest reply and a broken stream. Packets and replies are in order, so when the reply to the newest
-// message comes, known by its stamp, everything sent before has arrived or is lost.
+// listen handles the newest reply and a broken stream. Packets and replies are in order, so when
+// the reply to the newest message comes, known by its stamp, everything sent before has arrived or
+// is lost.
 func (s *Sender) listen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

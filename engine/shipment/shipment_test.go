@@ -228,7 +228,8 @@ func TestByteRateIsKept(t *testing.T) {
 	})
 }
 
-// TestBreakResendsOnlyWhatWasLost: the stream loses packets in the middle, with and without telling the sender.
+// TestBreakResendsOnlyWhatWasLost: the stream loses packets in the middle, with and without telling
+// the sender.
 func TestBreakResendsOnlyWhatWasLost(t *testing.T) {
 	for _, told := range []bool{true, false} {
 		t.Run(fmt.Sprintf("told=%v", told), func(t *testing.T) {
@@ -265,7 +266,8 @@ func TestBreakResendsOnlyWhatWasLost(t *testing.T) {
 	}
 }
 
-// TestRestartedReceiverGoesOn: the receiver is closed in the middle and its store reopened, as when a node restarts.
+// TestRestartedReceiverGoesOn: the receiver is closed in the middle and its store reopened, as when
+// a node restarts.
 func TestRestartedReceiverGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, l := openSide(t, vfs.NewMem()), openSide(t, vfs.NewMem()), newLink(t)
@@ -289,7 +291,8 @@ func TestRestartedReceiverGoesOn(t *testing.T) {
 	})
 }
 
-// TestOtherLeaderGoesOn: another leader with the same file does not repeat the bytes that are there.
+// TestOtherLeaderGoesOn: another leader with the same file does not repeat the bytes that are
+// there.
 func TestOtherLeaderGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, l := openSide(t, vfs.NewMem()), openSide(t, vfs.NewMem()), newLink(t)
@@ -342,7 +345,8 @@ func TestQueueIsBounded(t *testing.T) {
 	})
 }
 
-// TestSmallMailboxIsSoonFilledAgain: the peer has room for one chunk of each window, and nobody says that it drops the others.
+// TestSmallMailboxIsSoonFilledAgain: the peer has room for one chunk of each window, and nobody
+// says that it drops the others.
 func TestSmallMailboxIsSoonFilledAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from, to, l := openSide(t, vfs.NewMem()), openSide(t, vfs.NewMem()), newLink(t)
@@ -419,8 +423,8 @@ func TestRefusalEndsTheSender(t *testing.T) {
 	}
 }
 
-// TestDamagedFileIsRefused: the sender's file was damaged after it was listed, in its state or in its format version.
-// The sender learns that its copy should be verified.
+// TestDamagedFileIsRefused: the sender's file was damaged after it was listed, in its state or in
+// its format version. The sender learns that its copy should be verified.
 func TestDamagedFileIsRefused(t *testing.T) {
 	for _, at := range []int64{50_000, 4, 5} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// abandonLog restores all voters but one while that one is down, and lets them commit other entries.
-// Then all start together. The one that was down says that the others have lost entries, but they
-// must elect one of themselves. It reports whether the cluster was fit for this.
+// abandonLog restores all voters but one while that one is down, and lets them commit other
+// entries. Then all start together. The one that was down says that the others have lost entries,
+// but they must elect one of themselves. It reports whether the cluster was fit for this.
 func (s *run) abandonLog(l *node, followers []*node, m *codec.Membership) bool {
 	away, restored := followers[0], append(slices.Clone(followers[1:]), l)
 	isRestored := func(id codec.NodeID) bool { return slices.Contains(restored, s.node(id)) }

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// admin makes the requests of administrators. Each class acts independently, so requests often overlap. Administrators
-// know which disks are lost, and request nothing that the remaining nodes could not survive.
+// admin makes the requests of administrators. Each class acts independently, so requests often
+// overlap. Administrators know which disks are lost, and request nothing that the remaining nodes
+// could not survive.
 //
 // Owner: the run.
 type admin struct {
@@ -29,7 +30,8 @@ func (a *admin) init(s *run) { a.s, a.restores = s, map[uint64]bool{} }
 // attemptsMax is how often a temporarily refused change is requested.
 const attemptsMax = 5
 
-// begin starts the operators, who move nodes to their address in the membership and switch off removed ones.
+// begin starts the operators, who move nodes to their address in the membership and switch off
+// removed ones.
 func (a *admin) begin() {
 	r := stream(a.s.seed, streamAdmin)
 	var maintain func()
@@ -76,8 +78,8 @@ func (a *admin) maintain(r *rand.Rand) {
 	}
 }
 
-// wakeFormer starts nodes again that were switched off after they had left. They may go by a membership whose other voters
-// have left and returned since.
+// wakeFormer starts nodes again that were switched off after they had left. They may go by a
+// membership whose other voters have left and returned since.
 func (a *admin) wakeFormer(r *rand.Rand) {
 	for _, n := range a.s.nodes {
 		if n.switchedOff && n.host.up && n.openedIn == n.host.life && r.IntN(4) > 0 {
@@ -88,7 +90,8 @@ func (a *admin) wakeFormer(r *rand.Rand) {
 	}
 }
 
-// moveToMembership moves a node to its address in the newest committed membership, unless it has that of a later one.
+// moveToMembership moves a node to its address in the newest committed membership, unless it has
+// that of a later one.
 func (n *node) moveToMembership(m *codec.Membership, inForce []*codec.Membership) {
 	named, ok := m.Node(n.id)
 	there := slices.ContainsFunc(inForce, func(m *codec.Membership) bool { o, ok := m.Node(n.id); return ok && o.Address == n.address })

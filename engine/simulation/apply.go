@@ -18,7 +18,8 @@ type machine struct {
 	index codec.Index // of the last entry that changed it
 	hash  uint64
 	plain codec.Index // the last plain entry that it answered since it loaded its state, 0 for none
-	// resumed is the entry whose state it found on its disk at the start, until it loads another one.
+	// resumed is the entry whose state it found on its disk at the start, until it loads another
+	// one.
 	resumed codec.Index
 }
 

@@ -17,8 +17,9 @@ type backlog struct {
 	refused int   // apart from bulk
 }
 
-// endUnderBacklog ends a leadership while writes wait for admission: the node fails, or it transfers
-// the leadership. Each write must get exactly one answer, and a transfer may refuse only bulk.
+// endUnderBacklog ends a leadership while writes wait for admission: the node fails, or it
+// transfers the leadership. Each write must get exactly one answer, and a transfer may refuse only
+// bulk.
 func (s *run) endUnderBacklog() {
 	if !s.shape.overloads || s.over() {
 		return
@@ -101,7 +102,8 @@ func (s *run) startBacklog(l *node) *backlog {
 // node answers them in the order of its log.
 type callOrder struct {
 	calls int
-	// done is the number of the newest call that succeeded, and bulkDone that of the newest bulk one.
+	// done is the number of the newest call that succeeded, and bulkDone that of the newest bulk
+	// one.
 	done, bulkDone int
 }
 

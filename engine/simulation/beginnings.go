@@ -15,13 +15,14 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Usually one node or each voter is initialized with the first membership. In some seeds a few voters start with an
-// exported state of another cluster: all with the same one, or with two, which often have the same index. The others
-// are initialized with the same membership or wait. All start in random order. An import begins at the index of its
-// export, or at index 1 if a version up to 0.9 has made it.
+// Usually one node or each voter is initialized with the first membership. In some seeds a few
+// voters start with an exported state of another cluster: all with the same one, or with two, which
+// often have the same index. The others are initialized with the same membership or wait. All start
+// in random order. An import begins at the index of its export, or at index 1 if a version up to
+// 0.9 has made it.
 //
-// The first commit decides which state the cluster has. A node that has built on another one may be refused or stop. A
-// run is given up if the cluster can't begin because of that.
+// The first commit decides which state the cluster has. A node that has built on another one may be
+// refused or stop. A run is given up if the cluster can't begin because of that.
 
 // beginning is what a node's program does with an empty directory.
 type beginning uint8
@@ -35,7 +36,8 @@ const (
 // imported is a state with which a cluster may begin.
 type imported struct {
 	hash uint64
-	// entries stand for the state in a ghost log. The first has the membership, and a log id that no other import has.
+	// entries stand for the state in a ghost log. The first has the membership, and a log id that
+	// no other import has.
 	entries []ghostEntry
 }
 
@@ -67,7 +69,8 @@ func (s *run) drawBeginnings() {
 	for _, n := range s.nodes {
 		n.begins = waits
 	}
-	// If two election quorums can be disjoint, two beginnings could both get followers without any commit.
+	// If two election quorums can be disjoint, two beginnings could both get followers without any
+	// commit.
 	alike := len(m.Configs) > 1 || m.Configs[0].Quorum.Kind != codec.QuorumMajority
 	ages := 1 + r.IntN(importsMax)
 	if alike {
@@ -145,7 +148,8 @@ func (e export) open(group codec.GroupID, m codec.Membership) (*snapshot.Reader,
 	return snapshot.OpenExport(disk, exported)
 }
 
-// importAt imports an export into a node's directory. The snapshot and the vote are those of package engine.
+// importAt imports an export into a node's directory. The snapshot and the vote are those of
+// package engine.
 func (s *run) importAt(n *node, e export, form importForm, r *rand.Rand) (err error) {
 	m := s.shape.membership.Clone()
 	from, err := e.open(s.id, m)
@@ -191,7 +195,8 @@ func (n *node) writeFirstVote(vote codec.Vote) error {
 	return errors.Join(err, log.Close())
 }
 
-// mayBegin records an imported state with which the cluster may begin. The log id of its membership must be unique.
+// mayBegin records an imported state with which the cluster may begin. The log id of its membership
+// must be unique.
 func (k *checker) mayBegin(base *codec.LogBase, state uint64) {
 	first := base.Membership.ID
 	e := ghostEntry{id: first, kind: codec.EntryMembership, chain: mix(mix(uint64(first.Leader.Node), state), 1)}
@@ -230,8 +235,8 @@ func (k *checker) importedUpTo(g *ghostLog) codec.Index {
 	return codec.Index(len(k.imports[g.entries[0].id].entries))
 }
 
-// provisional reports whether a log begins with an imported state but has no entry that decides whether the cluster
-// does.
+// provisional reports whether a log begins with an imported state but has no entry that decides
+// whether the cluster does.
 func (k *checker) provisional(g *ghostLog) bool {
 	return len(g.entries) > 0 && g.last().Index == k.importedUpTo(g)
 }
@@ -242,9 +247,9 @@ func (k *checker) hasObsoleteImport(n *node) bool {
 	return len(k.committed) > 0 && k.provisional(own) && own.entries[0].id != k.committed[0].id
 }
 
-// onUnconfirmedBeginning reports whether a node's log builds on a beginning that the cluster has not committed: the
-// node led without committing anything, or followed such a leader. If the cluster begins differently, the node looks
-// like one of another cluster, and is refused or stops.
+// onUnconfirmedBeginning reports whether a node's log builds on a beginning that the cluster has
+// not committed: the node led without committing anything, or followed such a leader. If the
+// cluster begins differently, the node looks like one of another cluster, and is refused or stops.
 func (k *checker) onUnconfirmedBeginning(n *node) bool {
 	g := &n.ghost.mem
 	return len(k.imports) > 0 && len(g.entries) > 1 && !k.provisional(g) && (len(k.committed) == 0 || g.entries[0].id != k.committed[0].id)
@@ -281,7 +286,8 @@ func (k *checker) noteBeginning(n *node) {
 	}
 }
 
-// beganApart reports whether two nodes have had different first entries, one of them that of an import beyond index 1.
+// beganApart reports whether two nodes have had different first entries, one of them that of an
+// import beyond index 1.
 func (k *checker) beganApart(a, b *node) bool {
 	for _, ours := range a.firsts {
 		for _, theirs := range b.firsts {
@@ -293,7 +299,8 @@ func (k *checker) beganApart(a, b *node) bool {
 	return false
 }
 
-// needsKeptImport reports whether no node can commit the first entry without a node that keeps another import.
+// needsKeptImport reports whether no node can commit the first entry without a node that keeps
+// another import.
 func (k *checker) needsKeptImport() bool {
 	if len(k.committed) > 0 {
 		return false
@@ -323,9 +330,9 @@ func (k *checker) onOtherBeginning(n *node) bool {
 	return len(k.committed) > 0 && (k.onUnconfirmedBeginning(n) || k.keepsImport(n, k.committed[0].id))
 }
 
-// cannotBegin reports whether the cluster can't begin. Either nodes that need each other have built on different
-// beginnings, or the leader needs a node that has the greater import and waits for a snapshot of entries that can't be
-// committed.
+// cannotBegin reports whether the cluster can't begin. Either nodes that need each other have built
+// on different beginnings, or the leader needs a node that has the greater import and waits for a
+// snapshot of entries that can't be committed.
 func (k *checker) cannotBegin() bool {
 	first := codec.LogID{}
 	if l := k.s.leader(); l != nil && l.out.Commit <= 1 {
@@ -348,7 +355,8 @@ func (k *checker) cannotBegin() bool {
 	return false
 }
 
-// hasOnlyImport reports whether a node's state machine has an imported state, and no entry after it was applied.
+// hasOnlyImport reports whether a node's state machine has an imported state, and no entry after it
+// was applied.
 func (k *checker) hasOnlyImport(n *node) bool {
 	for _, x := range k.imports {
 		if n.machine.index == 1 && n.machine.hash == x.hash && n.appliedTo() == x.last().Index {
@@ -367,7 +375,8 @@ func (k *checker) wasImported(hash uint64) bool {
 	return false
 }
 
-// begins records that the cluster has committed on an imported state, which all nodes must then have.
+// begins records that the cluster has committed on an imported state, which all nodes must then
+// have.
 func (k *checker) begins(first codec.LogID) {
 	if x, is := k.imports[first]; is && len(k.effects) == 0 {
 		k.s.tracef("the cluster begins with the imported state %v", first)

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// draw returns a membership for a change of a class. It returns false if there is nothing to change or a change is in
-// progress.
+// draw returns a membership for a change of a class. It returns false if there is nothing to change
+// or a change is in progress.
 func (a *admin) draw(c Class, r *rand.Rand, l *node, have *codec.Membership) (want codec.Membership, ok bool) {
 	if have.Transient {
 		return want, false
@@ -68,8 +68,8 @@ func (a *admin) addLearner(r *rand.Rand, m *codec.Membership) bool {
 	return true
 }
 
-// takesPlace gives a new node that will vote the address of a member that is lost, as if only the disk had been replaced. The
-// leader then removes that member when it promotes the new one.
+// takesPlace gives a new node that will vote the address of a member that is lost, as if only the
+// disk had been replaced. The leader then removes that member when it promotes the new one.
 func (a *admin) takesPlace(o *codec.Node, m *codec.Membership) {
 	if !o.Promote || len(a.s.groups) > 1 {
 		return
@@ -105,7 +105,8 @@ func (a *admin) newcomer(witness bool) *node {
 	return n
 }
 
-// exchange promotes learners, demotes voters, or removes members, one to three at once and lost ones first.
+// exchange promotes learners, demotes voters, or removes members, one to three at once and lost
+// ones first.
 func (a *admin) exchange(c Class, r *rand.Rand, l *node, m *codec.Membership) bool {
 	voters := m.Configs[0].Voters
 	var learners []codec.NodeID

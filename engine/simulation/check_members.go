@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// membership checks that a node uses the newest membership in its log, and that at most one there is committed nowhere.
+// membership checks that a node uses the newest membership in its log, and that at most one there
+// is committed nowhere.
 func (k *checker) membership(n *node, have *seen) {
 	at := n.ghost.mem.memberAt()
 	if n.status.MemberAt != at {
@@ -37,7 +38,8 @@ func (k *checker) membership(n *node, have *seen) {
 	}
 }
 
-// proposed decodes a membership from a frame that is written for the first time, and checks the proposal.
+// proposed decodes a membership from a frame that is written for the first time, and checks the
+// proposal.
 func (k *checker) proposed(n *node, e ghostEntry, f codec.Frame) *codec.Membership {
 	m, err := replica.ReadMembership(f)
 	if err != nil {
@@ -75,7 +77,8 @@ func (k *checker) proposed(n *node, e ghostEntry, f codec.Frame) *codec.Membersh
 	return &m
 }
 
-// follows checks the effect of a membership on single nodes, and that the right one follows a transient one.
+// follows checks the effect of a membership on single nodes, and that the right one follows a
+// transient one.
 func (k *checker) follows(n *node, old, m *codec.Membership) {
 	last := codec.Index(len(n.ghost.mem.entries)) - 1 // the proposal itself comes after it
 	sent := func(witness bool) codec.Index {

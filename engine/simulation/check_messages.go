@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// named checks the digest that a node sends of the entries before an entry. All nodes with that entry must agree.
+// named checks the digest that a node sends of the entries before an entry. All nodes with that
+// entry must agree.
 func (k *checker) named(n *node, m control.Digest) {
 	at := naming{m.Entry, m.Sum.Origin}
 	if len(k.reused[m.Entry]) > 0 || k.importsAt(m.Entry) > 1 {
@@ -26,8 +27,8 @@ type naming struct {
 	origin uint64
 }
 
-// leaves checks that a message claims only what is durable, even after the sender's log has failed, and that its frame
-// is in the sender's log.
+// leaves checks that a message claims only what is durable, even after the sender's log has failed,
+// and that its frame is in the sender's log.
 func (k *checker) leaves(n *node, p *codec.Packet) {
 	if n.fromEarlierCluster {
 		return
@@ -69,7 +70,8 @@ func (k *checker) leaves(n *node, p *codec.Packet) {
 	}
 }
 
-// frame checks that a frame has the entries written under its ids, and that only witnesses get headers.
+// frame checks that a frame has the entries written under its ids, and that only witnesses get
+// headers.
 func (k *checker) frame(n *node, p *codec.Packet) {
 	f := p.Frame.Meta()
 	before := uint64(0)
@@ -164,8 +166,8 @@ func grantsVote(s consensus.Send) bool {
 	return s.Message.Kind == codec.MessageVoteReply && s.Message.Status == codec.StatusOK
 }
 
-// noteLearner records that a candidate with a shorter log asked a learner for its vote, after which the learner may
-// campaign.
+// noteLearner records that a candidate with a shorter log asked a learner for its vote, after which
+// the learner may campaign.
 func (k *checker) noteLearner(n *node, have *seen) {
 	if n.now >= have.leaseEnd || have.vote.Leader.Node == n.in.Peer {
 		have.learnerMayCampaign = have.learnerMayCampaign || have.role == consensus.Learner && n.in.Message.Log.Compare(n.status.LastLog) < 0
@@ -180,8 +182,8 @@ func refusesLeader(out *consensus.Output) bool {
 	})
 }
 
-// asked checks that answering a pre-vote changes nothing, except that it may let a learner campaign. It skips steps
-// with a due timer.
+// asked checks that answering a pre-vote changes nothing, except that it may let a learner
+// campaign. It skips steps with a due timer.
 func (k *checker) asked(n *node, have *seen) {
 	st, out := &n.status, n.out
 	if n.now >= have.deadline || have.learnerMayCampaign && have.role == consensus.Learner && st.Role == consensus.Follower {
@@ -197,8 +199,8 @@ func (k *checker) asked(n *node, have *seen) {
 	}
 }
 
-// voted checks that no candidate with a shorter log gets a vote, nor any candidate during a lease, unless the leader
-// asked it to campaign.
+// voted checks that no candidate with a shorter log gets a vote, nor any candidate during a lease,
+// unless the leader asked it to campaign.
 func (k *checker) voted(n *node, have *seen) {
 	m, st := &n.in.Message, &n.status
 	if st.Vote == have.vote || st.Vote != m.Vote {
@@ -212,7 +214,8 @@ func (k *checker) voted(n *node, have *seen) {
 	}
 }
 
-// obeyed checks that a node campaigns on request only with exactly the log that the request names, and durably.
+// obeyed checks that a node campaigns on request only with exactly the log that the request names,
+// and durably.
 func (k *checker) obeyed(n *node, have *seen) {
 	m, st := &n.in.Message, &n.status
 	if !slices.ContainsFunc(n.out.AfterFlush, func(q consensus.Send) bool { return q.Message.Transfer }) {
@@ -262,7 +265,8 @@ func (n *node) pipe(to codec.NodeID, stream uint64) *pipe {
 	return p
 }
 
-// reaches returns the index up to which entries were sent on the current stream, including this step, or acknowledged.
+// reaches returns the index up to which entries were sent on the current stream, including this
+// step, or acknowledged.
 func (n *node) reaches(peer codec.NodeID) codec.Index {
 	index := codec.Index(0)
 	if p := n.pipes[peer]; p != nil {

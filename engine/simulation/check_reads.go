@@ -7,14 +7,16 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// asking identifies a read at the leader by the asking node, 0 for the leader's own caller, and its token.
+// asking identifies a read at the leader by the asking node, 0 for the leader's own caller, and its
+// token.
 type asking struct {
 	from  codec.NodeID
 	token uint64
 }
 
-// reads checks that a leader confirms a read only with answers of a write quorum to messages sent after the read
-// arrived (thesis 6.4). A wrong confirmation rarely causes a stale result, but this detects it at once.
+// reads checks that a leader confirms a read only with answers of a write quorum to messages sent
+// after the read arrived (thesis 6.4). A wrong confirmation rarely causes a stale result, but this
+// detects it at once.
 func (k *checker) reads(n *node, have *seen) {
 	l, m := &have.lead, &n.in.Message
 	// Messages with an instant at which something was sent before may be that older message.

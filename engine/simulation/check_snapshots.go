@@ -5,8 +5,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// standsFor returns the entries covered by a snapshot that replaces a node's log. They must all be committed, its
-// membership must be the one in force there, and the node must move forward.
+// standsFor returns the entries covered by a snapshot that replaces a node's log. They must all be
+// committed, its membership must be the one in force there, and the node must move forward.
 func (k *checker) standsFor(n *node, jump *codec.LogBase) []ghostEntry {
 	if jump == nil {
 		return nil
@@ -55,7 +55,8 @@ func (k *checker) purges(n *node, purge *codec.LogBase) {
 	k.s.counts[CountPurges]++
 }
 
-// keepsForMembers checks that a leader's purge forces no snapshot on a member that is within the bound.
+// keepsForMembers checks that a leader's purge forces no snapshot on a member that is within the
+// bound.
 func (k *checker) keepsForMembers(n *node, purged codec.Index) {
 	in, _ := n.member.Newest()
 	if in.Kind != consensus.InputPurge || in.KeptFrom == 0 || n.snaps.healed {
@@ -71,8 +72,8 @@ func (k *checker) keepsForMembers(n *node, purged codec.Index) {
 	}
 }
 
-// starts checks that the snapshot from which a node starts contains committed entries. Its state is compared later,
-// when loaded.
+// starts checks that the snapshot from which a node starts contains committed entries. Its state is
+// compared later, when loaded.
 func (k *checker) starts(n *node, id codec.LogID) {
 	if k.isImport(id) || n.fromEarlierCluster {
 		return

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Class is a kind of fault or administrative request. Each seed switches each class on or off and draws its frequency.
+// Class is a kind of fault or administrative request. Each seed switches each class on or off and
+// draws its frequency.
 type Class uint8
 
 const (

@@ -9,12 +9,13 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Nodes may lose their disk only while the remaining ones can still elect a leader with every entry, and commit. The
-// simulator decides that; the nodes don't know it.
+// Nodes may lose their disk only while the remaining ones can still elect a leader with every
+// entry, and commit. The simulator decides that; the nodes don't know it.
 //
-// Witnesses don't count. Damage hits only bytes that a later record proves to be durable: a lost last write looks like
-// a torn one, so a node with a lost last write never starts again. A node with a damaged log stays away or repairs
-// itself, and a new id replaces it by a membership change. A disk is wiped only if all nodes know its incarnation.
+// Witnesses don't count. Damage hits only bytes that a later record proves to be durable: a lost
+// last write looks like a torn one, so a node with a lost last write never starts again. A node
+// with a damaged log stays away or repairs itself, and a new id replaces it by a membership change.
+// A disk is wiped only if all nodes know its incarnation.
 
 // lost reports whether a node will never count as a member again, or may have a damaged disk.
 func (n *node) lost() bool {
@@ -39,9 +40,10 @@ func (h *host) mayLoseDisk() bool {
 	return !slices.ContainsFunc(h.members, func(n *node) bool { return !n.gone && !n.s.mayLose(n) })
 }
 
-// survives reports whether the ordinary members that are not lost, except without, contain both quorums of a
-// membership, and of the one after automatic promotions. Witnesses don't count, because they may know of entries whose
-// only other copy was lost. Nodes with an obsolete import count once they have a snapshot.
+// survives reports whether the ordinary members that are not lost, except without, contain both
+// quorums of a membership, and of the one after automatic promotions. Witnesses don't count,
+// because they may know of entries whose only other copy was lost. Nodes with an obsolete import
+// count once they have a snapshot.
 func (s *run) survives(m *codec.Membership, without *node) bool {
 	for ; m != nil; m = s.promoted(m, without) {
 		left := func(id codec.NodeID) bool {
@@ -58,8 +60,8 @@ func (s *run) survives(m *codec.Membership, without *node) bool {
 	return true
 }
 
-// inForce returns the memberships that may decide now or soon: the newest committed one, later ones that were ever
-// written, since a message may bring them back, and requested ones.
+// inForce returns the memberships that may decide now or soon: the newest committed one, later ones
+// that were ever written, since a message may bring them back, and requested ones.
 func (s *run) inForce() []*codec.Membership {
 	k := &s.check
 	out := append([]*codec.Membership{k.newest()}, s.admin.wanted...)
@@ -70,8 +72,8 @@ func (s *run) inForce() []*codec.Membership {
 	return out
 }
 
-// promoted returns the hardest membership to survive after automatic promotions: with those learners that don't count.
-// It returns nil if there are none.
+// promoted returns the hardest membership to survive after automatic promotions: with those
+// learners that don't count. It returns nil if there are none.
 func (s *run) promoted(m *codec.Membership, without *node) *codec.Membership {
 	next := m.Clone()
 	next.Configs = next.Configs[len(next.Configs)-1:]
@@ -126,8 +128,8 @@ func (f *faults) restartToDetect(r *rand.Rand, n *node) {
 	}
 }
 
-// wipe empties the disk of the given node, or of the next suitable one. It returns under its id, and all nodes must
-// refuse it, so all must know the old disk.
+// wipe empties the disk of the given node, or of the next suitable one. It returns under its id,
+// and all nodes must refuse it, so all must know the old disk.
 func (f *faults) wipe(r *rand.Rand, n *node) bool {
 	for range f.s.nodes {
 		if n.up && f.s.mayLose(n) && f.s.diskKnownToAll(n) {
@@ -149,9 +151,10 @@ func (f *faults) wipe(r *rand.Rand, n *node) bool {
 	return true
 }
 
-// diskKnownToAll reports whether every node knows a node's incarnation, from its membership or because it has met the
-// node and remembers that durably. A node that joined later learns it with the first membership in which it can decide
-// anything. A founder could decide by the first membership, which contains no incarnations.
+// diskKnownToAll reports whether every node knows a node's incarnation, from its membership or
+// because it has met the node and remembers that durably. A node that joined later learns it with
+// the first membership in which it can decide anything. A founder could decide by the first
+// membership, which contains no incarnations.
 func (s *run) diskKnownToAll(n *node) bool {
 	return !slices.ContainsFunc(s.nodes, func(o *node) bool {
 		at := o.ghost.mem.memberAt()
@@ -167,8 +170,9 @@ func (s *run) diskKnownToAll(n *node) bool {
 	})
 }
 
-// promised reports whether a node has acknowledged an entry to a leader as durable and not truncated it since. What it
-// had before its group was removed counts only for a leader that does not know that the node had left.
+// promised reports whether a node has acknowledged an entry to a leader as durable and not
+// truncated it since. What it had before its group was removed counts only for a leader that does
+// not know that the node had left.
 func (n *node) promised(id codec.LogID, to *node) bool {
 	former := n.lostLog != nil && n.lostLog.holds(id)
 	return n.ghost.disk.holds(id) || former && (n.leftBy.IsZero() || !to.ghost.mem.holds(n.leftBy))

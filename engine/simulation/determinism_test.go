@@ -33,8 +33,8 @@ func TestPrintHashes(t *testing.T) {
 	fmt.Fprint(os.Stdout, "\n", hashes(*hashesFlag), "\n")
 }
 
-// TestDeterminism: a seed always gives the same run, to the last byte sent and written: repeated in this process, and
-// in another one with a different GOMAXPROCS.
+// TestDeterminism: a seed always gives the same run, to the last byte sent and written: repeated in
+// this process, and in another one with a different GOMAXPROCS.
 func TestDeterminism(t *testing.T) {
 	count := testenv.Sample(4, 20) // a quarter as many have several groups
 	if testing.Short() || raceEnabled {

@@ -29,7 +29,8 @@ type disk struct {
 	busy  bool  // the log is writing
 	until int64 // hangs until then
 	full  int64 // is full until then
-	// Until filled, the files can't grow beyond capacity. refused counts the operations that failed for that in this life.
+	// Until filled, the files can't grow beyond capacity. refused counts the operations that failed
+	// for that in this life.
 	filled, capacity int64
 	refused          int
 	// snapshotDir is the folder of all groups' snapshots.
@@ -38,8 +39,8 @@ type disk struct {
 	givenUp inventory
 	// unreadable has the files of which a read has failed in this life.
 	unreadable []string
-	// eio makes the next sync fail, short truncates the next write, badRead makes the next read fail, lose drops the
-	// next write, and stray sends it elsewhere.
+	// eio makes the next sync fail, short truncates the next write, badRead makes the next read
+	// fail, lose drops the next write, and stray sends it elsewhere.
 	eio, short, badRead, lose, stray bool
 	ops                              int
 	name                             string // file of the current operation
@@ -47,19 +48,19 @@ type disk struct {
 	cutHow                           vfs.Crash
 	cut                              *vfs.Mem // the files that remain after it
 
-	// damaged says that the disk lacks data that was written and synced. detectable says that later data is durable, so
-	// that opening the log reveals the damage. harmed counts lost and stray writes, seenHarm those before the newest
-	// group commit, and batches the group commits.
+	// damaged says that the disk lacks data that was written and synced. detectable says that later
+	// data is durable, so that opening the log reveals the damage. harmed counts lost and stray
+	// writes, seenHarm those before the newest group commit, and batches the group commits.
 	damaged, detectable bool
 	harmed, seenHarm    int
 	flipped             bool // an entry was damaged that a healthy leader must get rid of
 	harmedFiles         map[string]bool
 	batches             int64
-	// direct says that the log writes whole pages in this life. It then writes its last page again from memory, which
-	// mends damage there; mendable says that the damage struck in such a life.
+	// direct says that the log writes whole pages in this life. It then writes its last page again
+	// from memory, which mends damage there; mendable says that the damage struck in such a life.
 	direct, mendable bool
-	// end is the end of the log after the newest group commit of this life, proven that after the one before. Every
-	// record before proven is followed by one that proves it durable.
+	// end is the end of the log after the newest group commit of this life, proven that after the
+	// one before. Every record before proven is followed by one that proves it durable.
 	end, proven place
 }
 
@@ -102,7 +103,8 @@ func (d *disk) forgetDamage() {
 func (d *disk) mount() vfs.FS {
 	f := vfs.NewFault(d.mem)
 	f.Before(d.before)
-	// A failed sync could leave rot mended only in the page cache, and nobody could tell whether the log is damaged.
+	// A failed sync could leave rot mended only in the page cache, and nobody could tell whether
+	// the log is damaged.
 	syncFails := d.fails(&d.eio, ClassSyncError)
 	f.InjectIf(vfs.OpSync, func() bool { return !(d.damaged && d.mendable) && syncFails() }, vfs.Drop, syscall.EIO)
 	f.InjectIf(vfs.OpSyncDir, d.fails(&d.eio, ClassSyncError), vfs.Fail, syscall.EIO)
@@ -156,8 +158,9 @@ func (d *disk) fails(armed *bool, c Class) func() bool {
 	}
 }
 
-// unharmed are prefixes of files in which a lost write does not damage the log. Snapshots have their own class of
-// damage. The contents of spare and reserve files are never read, and the note of recent durability is optional.
+// unharmed are prefixes of files in which a lost write does not damage the log. Snapshots have
+// their own class of damage. The contents of spare and reserve files are never read, and the note
+// of recent durability is optional.
 var unharmed = []string{snapshotFolder, snapshotVolume, "data/wal/spare", "data/wal/reserve", "data/wal/opening", "data/DURABLE"}
 
 // harms is fails for faults that silently damage the log.
@@ -184,8 +187,8 @@ func (d *disk) before(op vfs.Op, name string) {
 	}
 }
 
-// armCut makes the power fail before one of the next operations. With kept only the process dies, and its files stay as
-// readers saw them.
+// armCut makes the power fail before one of the next operations. With kept only the process dies,
+// and its files stay as readers saw them.
 func (d *disk) armCut(r *rand.Rand, within int, kept bool) {
 	d.cutAt, d.cutHow = d.ops+1+r.IntN(within), drawCut(r)
 	if kept {
@@ -193,8 +196,8 @@ func (d *disk) armCut(r *rand.Rand, within int, kept bool) {
 	}
 }
 
-// drawCut decides what a power cut does to unsynced data: all lost, all kept, or each block and name individually, some
-// torn, zeroed or garbage.
+// drawCut decides what a power cut does to unsynced data: all lost, all kept, or each block and
+// name individually, some torn, zeroed or garbage.
 func drawCut(r *rand.Rand) vfs.Crash {
 	c := vfs.Crash{Seed: r.Uint64(), KeepName: 0.5}
 	switch p := r.Float64(); {
@@ -232,8 +235,8 @@ func (d *disk) pumped(h *host) {
 	}
 }
 
-// logEnd returns the end of the newest segment, given the total size of all records. Old file contents follow after it;
-// the other segments contain only records.
+// logEnd returns the end of the newest segment, given the total size of all records. Old file
+// contents follow after it; the other segments contain only records.
 func (d *disk) logEnd(bytes int64) place {
 	names, err := d.mem.ReadDir(segmentFolder)
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 	"github.com/millrace/millrace/engine/shipment"
 )
 
-// A leader sends a snapshot while it writes it only if it has none that the peer can use. That is the rule for state machines that keep
-// their state on disk, and rare for the one here. So in half of the runs, a peer asks for a snapshot of everything that its leader has
-// applied, and writing it takes several round trips.
+// A leader sends a snapshot while it writes it only if it has none that the peer can use. That is
+// the rule for state machines that keep their state on disk, and rare for the one here. So in half
+// of the runs, a peer asks for a snapshot of everything that its leader has applied, and writing it
+// takes several round trips.
 
 // drafts is a node's part in that.
 type drafts struct {
@@ -30,10 +31,12 @@ type freshAsk struct {
 
 func (s *run) sendsDrafts() bool { return s.trial == nil && mix(s.seed, 0xd4af7)%2 == 0 }
 
-// fresh returns the index that a peer's snapshot must reach. It stays the same while the core repeats its request.
+// fresh returns the index that a peer's snapshot must reach. It stays the same while the core
+// repeats its request.
 func (k *snapshotFiles) fresh(q *consensus.SnapshotSend) codec.Index {
 	n := k.n
-	// A state machine on disk needs no help. No snapshot can be taken during a restore, whose end may need this peer for its quorum.
+	// A state machine on disk needs no help. No snapshot can be taken during a restore, whose end
+	// may need this peer for its quorum.
 	if q.MetadataOnly || n.s.opts.OnDisk || !n.s.sendsDrafts() || k.State().Collecting {
 		return q.AtLeast
 	}
@@ -54,16 +57,17 @@ func (k *snapshotFiles) chunkTime() time.Duration {
 	return time.Duration(n.rng.Int64N(int64(n.s.shape.timeout / 3)))
 }
 
-// failsDraft reports whether the disk fails the snapshot that is being written, which other faults rarely do while it is sent. It fails
-// only the first one in a life, because the wait after each failure grows.
+// failsDraft reports whether the disk fails the snapshot that is being written, which other faults
+// rarely do while it is sent. It fails only the first one in a life, because the wait after each
+// failure grows.
 func (k *snapshotFiles) failsDraft() bool {
 	s, state := k.n.s, k.State()
 	sent := slices.ContainsFunc(state.Sending, func(out snapshots.SendState) bool { return out.Draft })
 	return sent && state.Failed == 0 && !s.healing && s.faults.on[ClassNoSpace] && k.n.rng.IntN(4) == 0
 }
 
-// Chunk implements [replica.Snapshots]. A node below level 3 can't read the chunks of a draft. It may only get some that were meant
-// for an earlier life.
+// Chunk implements [replica.Snapshots]. A node below level 3 can't read the chunks of a draft. It
+// may only get some that were meant for an earlier life.
 func (k *snapshotFiles) Chunk(p *codec.Packet) {
 	n := k.n
 	switch payload := p.Data.Payload(); {

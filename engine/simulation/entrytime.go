@@ -22,7 +22,8 @@ const (
 	leapMin = hour / 2
 )
 
-// clockFault is what happens to the wall clocks of a run. In every run, they also differ by seconds.
+// clockFault is what happens to the wall clocks of a run. In every run, they also differ by
+// seconds.
 type clockFault uint8
 
 const (
@@ -64,8 +65,9 @@ type nodeTime struct {
 	inherited      int64 // the time that it had applied then
 	wrote, ticked  bool
 	timeAt, tickAt consensus.Instant
-	// roundAt is when its last round was. It may wait for the voters' clocks for an election timeout
-	// after doubtsFrom, its election or the end of a long pause. It owes no tick until waitsTo.
+	// roundAt is when its last round was. It may wait for the voters' clocks for an election
+	// timeout after doubtsFrom, its election or the end of a long pause. It owes no tick until
+	// waitsTo.
 	roundAt, doubtsFrom, waitsTo consensus.Instant
 }
 
@@ -166,7 +168,8 @@ func (k *checker) checkTimeKept(n *node) {
 	}
 }
 
-// checkTimeOfFrame checks a frame that a leader has just made: the time in it, or the time before it.
+// checkTimeOfFrame checks a frame that a leader has just made: the time in it, or the time before
+// it.
 func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 	meta := f.Meta()
 	if k.s.shape.tick == 0 || !k.isNew(n, meta.LastID()) || !meta.Kind.Commands() {
@@ -187,14 +190,16 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 		}
 	}
 	fresh := own.wrote && n.now <= own.timeAt.Add(time.Millisecond)
-	// docs/time.md names this limit: without the setting, only its lost snapshot could tell the leader of the time.
+	// docs/time.md names this limit: without the setting, only its lost snapshot could tell the
+	// leader of the time.
 	cantKnow := !own.asked && n.applier.Time() == 0 && n.appliedTo() < n.status.Purged.Index
 	if !fresh && !cantKnow && slices.ContainsFunc(k.times.firsts, n.ghost.mem.holds) {
 		k.s.violate("node %d proposes %v with an old time: its log has a time, and it has not just written one", n.id, meta.LastID())
 	}
 }
 
-// isNew reports whether a node that writes an entry has just made it. A restored leader may use a log id again.
+// isNew reports whether a node that writes an entry has just made it. A restored leader may use a
+// log id again.
 func (k *checker) isNew(n *node, id codec.LogID) bool {
 	_, known := k.pasts[id]
 	return id.Leader.Node == n.id && (!known || n.core.Leads())
@@ -219,7 +224,8 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 	if leap := millis - max(s.timeOfDay(), t.newest); leap >= leapMin && !mayLeap {
 		s.violate("node %d makes the time leap by %d ms on the word of its clock", n.id, leap)
 	}
-	// A resumed leader may pass on a time from before the outage, which followers take for a recent one.
+	// A resumed leader may pass on a time from before the outage, which followers take for a recent
+	// one.
 	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.counts[CountRestores] && !unanswered {
 		s.violate("after an outage, node %d writes a time that is %d ms behind all clocks", n.id, lag)
 	}
@@ -244,7 +250,8 @@ func (k *checker) noteWrittenTime(n *node, own *nodeTime, id codec.LogID, e *ses
 	}
 }
 
-// forget is called when a restored leader writes another entry under a log id, which then no longer stands for a time.
+// forget is called when a restored leader writes another entry under a log id, which then no longer
+// stands for a time.
 func (t *entryTimes) forget(id codec.LogID) {
 	t.firsts = slices.DeleteFunc(t.firsts, func(first codec.LogID) bool { return first == id })
 }

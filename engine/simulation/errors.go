@@ -2,11 +2,12 @@ package simulation
 
 import "errors"
 
-// ErrViolation is wrapped by [Result].Err when a run violates a guarantee. That is a bug in the tested code or in the
-// simulator; the same seed reproduces it.
+// ErrViolation is wrapped by [Result].Err when a run violates a guarantee. That is a bug in the
+// tested code or in the simulator; the same seed reproduces it.
 var ErrViolation = errors.New("guarantee violated")
 
-// TestedError is [Result].Err if a tested state machine answered differently on two nodes, or failed.
+// TestedError is [Result].Err if a tested state machine answered differently on two nodes, or
+// failed.
 type TestedError struct {
 	Call    string   // method that failed, or ""
 	History string   // the commands that led to it, and what happened then

@@ -7,10 +7,12 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// ghostEntry is an entry as written to a log. chain is a hash of it and all entries before it, so equal chains mean
-// equal logs. A witness's entry without data (bare) takes the chain recorded when the entry was first written anywhere.
+// ghostEntry is an entry as written to a log. chain is a hash of it and all entries before it, so
+// equal chains mean equal logs. A witness's entry without data (bare) takes the chain recorded when
+// the entry was first written anywhere.
 //
-// The ghost takes entries from the log's caller and not from the core, and uses its own hash function.
+// The ghost takes entries from the log's caller and not from the core, and uses its own hash
+// function.
 type ghostEntry struct {
 	id    codec.LogID
 	kind  codec.EntryKind
@@ -27,8 +29,8 @@ type past struct {
 	membership    *codec.Membership // of a membership entry
 }
 
-// ghostLog is the expected contents of a log. entries begin at index 1, including those purged or replaced by a
-// snapshot.
+// ghostLog is the expected contents of a log. entries begin at index 1, including those purged or
+// replaced by a snapshot.
 type ghostLog struct {
 	vote    codec.Vote
 	base    codec.Index // the log begins after it
@@ -127,8 +129,8 @@ func (g *ghostLog) noteMembers(entries []ghostEntry) {
 	}
 }
 
-// ghost is the expected state of a node's log: mem includes all submitted writes, disk only durable ones. A crash may
-// lose any suffix of the records between them.
+// ghost is the expected state of a node's log: mem includes all submitted writes, disk only durable
+// ones. A crash may lose any suffix of the records between them.
 //
 // Owner: the run.
 type ghost struct {
@@ -225,8 +227,8 @@ func (g *ghost) flush(seq uint64) (voted bool) {
 	return voted
 }
 
-// restart compares the log state after a restart with the expected ones and adopts it. It reports whether the log had
-// that state at some time since the last report.
+// restart compares the log state after a restart with the expected ones and adopts it. It reports
+// whether the log had that state at some time since the last report.
 func (g *ghost) restart(st *codec.LogState) bool {
 	if g.unwritten {
 		g.disk, g.unwritten = ghostLog{vote: g.disk.vote}, false
@@ -245,8 +247,8 @@ func (g *ghost) restart(st *codec.LogState) bool {
 	return true
 }
 
-// is reports whether a log state has exactly these entries and this vote. Data is compared when entries are applied or
-// sent.
+// is reports whether a log state has exactly these entries and this vote. Data is compared when
+// entries are applied or sent.
 func (g *ghostLog) is(st *codec.LogState) bool {
 	last := g.base
 	if !g.begins(&st.Base) {

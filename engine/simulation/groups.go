@@ -8,8 +8,9 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// Several groups on the same hosts. Each has a membership, clients, administrators, faults and checks of its own, and a
-// different subset of the hosts. Faults of processes, disks and connections strike whole hosts, whichever group draws them.
+// Several groups on the same hosts. Each has a membership, clients, administrators, faults and
+// checks of its own, and a different subset of the hosts. Faults of processes, disks and
+// connections strike whole hosts, whichever group draws them.
 
 // addGroup adds a group with a shape of its own, except for what belongs to hosts.
 func (s *cluster) addGroup() {
@@ -39,8 +40,9 @@ func (c Class) isOfGroup() bool {
 	return c >= ClassLearner && c <= ClassProgram || c == ClassHang || c == ClassSlow || c == ClassReading || c == ClassSnapshotRot
 }
 
-// share adapts the faults of a group that shares its hosts: all groups have the same classes of faults that strike hosts,
-// and together as many of them as a single group. Those that empty or exchange directories, or change addresses, are left out.
+// share adapts the faults of a group that shares its hosts: all groups have the same classes of
+// faults that strike hosts, and together as many of them as a single group. Those that empty or
+// exchange directories, or change addresses, are left out.
 func (f *faults) share() {
 	for _, c := range []Class{ClassWipe, ClassLeftover, ClassAddress} {
 		f.on[c] = false
@@ -86,8 +88,8 @@ func (h *host) reopen(which func(*node) bool) bool {
 	return true
 }
 
-// remove ends a node, which may return later, and removes its group from the log of a host that carries others too. A crash
-// may come before that is durable.
+// remove ends a node, which may return later, and removes its group from the log of a host that
+// carries others too. A crash may come before that is durable.
 func (n *node) remove() {
 	n.s.tracef("node %d removes group %d", n.id, n.s.id)
 	n.s.counts[CountForgotten]++
@@ -119,7 +121,8 @@ func (h *host) removeSwitchedOff() {
 	}
 }
 
-// checkRemoval checks that a removed group has left only its vote, and removes it if that has not happened yet.
+// checkRemoval checks that a removed group has left only its vote, and removes it if that has not
+// happened yet.
 func (n *node) checkRemoval(log *wal.Log) {
 	if n.removal == 0 {
 		return
@@ -146,7 +149,8 @@ func (n *node) checkRemoval(log *wal.Log) {
 		}
 		n.removal = 1
 		n.registry.Leave(n.s.id, &st, func(error) {})
-		// The commit index stands for one that is still unsaved. It must not follow the removal into the log.
+		// The commit index stands for one that is still unsaved. It must not follow the removal
+		// into the log.
 		g.Submit(&codec.LogWrite{Seq: n.removal, Remove: true, Commit: n.ghost.mem.last().Index})
 		n.pump()
 	case x.Lives != lives || x.Vote != vote || st.Vote != vote || !st.Base.ID.IsZero() || len(st.Frames) > 0 || st.Commit > 0 || st.CleanClose:
@@ -156,8 +160,8 @@ func (n *node) checkRemoval(log *wal.Log) {
 	}
 }
 
-// comeBack opens a group again on a running host that removed it, as a new member without a log. It returns false if that
-// is impossible now.
+// comeBack opens a group again on a running host that removed it, as a new member without a log. It
+// returns false if that is impossible now.
 func (n *node) comeBack() bool {
 	d := n.disk
 	if !n.up && n.host.up && n.openedIn == n.host.life && !d.damaged && !d.lose && !d.stray {

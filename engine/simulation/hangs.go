@@ -6,9 +6,11 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// These tests need a healthy cluster. While other faults occur, it is unknown which node should lead.
+// These tests need a healthy cluster. While other faults occur, it is unknown which node should
+// lead.
 
-// answerTimeouts is the number of maximum election timeouts within which a node with a working state machine must lead.
+// answerTimeouts is the number of maximum election timeouts within which a node with a working
+// state machine must lead.
 const answerTimeouts = 15
 
 func (n *node) hang() { n.load.hangs = math.MaxInt64 }
@@ -30,7 +32,8 @@ func (s *run) successors(l *node) (others []*node) {
 	return others
 }
 
-// hangHealthyLeader hangs the state machine of a healthy cluster's leader, and often those of all other nodes but one.
+// hangHealthyLeader hangs the state machine of a healthy cluster's leader, and often those of all
+// other nodes but one.
 func (s *run) hangHealthyLeader() {
 	r := s.faults.rolls[ClassHang]
 	if !s.faults.on[ClassHang] || s.shape.diskStall == 0 || s.over() {
@@ -79,8 +82,9 @@ func (s *run) release() {
 	s.await("equal states after state machines had hung", func() bool { return s.settled() && !s.workload.pending() })
 }
 
-// restartWithSlowState restarts the leader of a healthy cluster, whose state machine takes long to load. Another node
-// must lead meanwhile. The old leader may win one election after a split vote, but not two in a row.
+// restartWithSlowState restarts the leader of a healthy cluster, whose state machine takes long to
+// load. Another node must lead meanwhile. The old leader may win one election after a split vote,
+// but not two in a row.
 func (s *run) restartWithSlowState() {
 	if !s.faults.on[ClassReading] {
 		return

@@ -9,17 +9,18 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// history is a sequence of committed entries, and what followed from them. A group has one, unless restored disks
-// have cost it committed entries (excuses.go). Another history then branches off before those, and each node is
-// checked against the one that its log follows.
+// history is a sequence of committed entries, and what followed from them. A group has one, unless
+// restored disks have cost it committed entries (excuses.go). Another history then branches off
+// before those, and each node is checked against the one that its log follows.
 //
 // Owner: the run.
 type history struct {
-	// committed has the entries that any node has committed, and by the leaderships that committed them. Both begin
-	// with index 1.
+	// committed has the entries that any node has committed, and by the leaderships that committed
+	// them. Both begin with index 1.
 	committed []ghostEntry
 	by        []codec.LeaderID
-	// effects has the states of the state machine, and memberships the indexes of membership entries. Both ascend.
+	// effects has the states of the state machine, and memberships the indexes of membership
+	// entries. Both ascend.
 	effects     []effect
 	memberships []codec.Index
 
@@ -108,7 +109,8 @@ func (k *checker) branch(h *history, upTo codec.Index) *history {
 	return b
 }
 
-// historyOf returns the history that has the most in common with a node's log, and the newest of several.
+// historyOf returns the history that has the most in common with a node's log, and the newest of
+// several.
 func (k *checker) historyOf(n *node) *history {
 	best := k.histories[0]
 	for _, h := range k.histories[1:] {
@@ -119,8 +121,8 @@ func (k *checker) historyOf(n *node) *history {
 	return best
 }
 
-// historyWith returns a history in which an entry is committed, or nil. If its log id was used twice, that of the
-// given node's leader counts.
+// historyWith returns a history in which an entry is committed, or nil. If its log id was used
+// twice, that of the given node's leader counts.
 func (k *checker) historyWith(id codec.LogID, n *node) *history {
 	if l := k.s.node(n.status.Leader); l != nil && k.historyOf(l).has(id) {
 		return k.historyOf(l)

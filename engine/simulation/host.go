@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// host is one process with its directory, over all its lives. Its disk, log, clock and connections serve its nodes, one
-// for each group.
+// host is one process with its directory, over all its lives. Its disk, log, clock and connections
+// serve its nodes, one for each group.
 //
 // Owner: the run.
 type host struct {
@@ -90,8 +90,8 @@ func (c chunks) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// start opens the log and begins a life, unless the disk or the power fails. If the host runs without some of its nodes, it
-// starts those, or restarts the host.
+// start opens the log and begins a life, unless the disk or the power fails. If the host runs
+// without some of its nodes, it starts those, or restarts the host.
 func (h *host) start() {
 	if h.up {
 		down := func(n *node) bool { return !n.up && !n.gone && !n.keptClosed }
@@ -153,7 +153,8 @@ func startCount(log *wal.Config) Count {
 // clusterID is the name of every simulated cluster.
 const clusterID = "simulation"
 
-// isLone reports whether a host stands for a node that was opened by itself, with the only group of the run.
+// isLone reports whether a host stands for a node that was opened by itself, with the only group of
+// the run.
 func (h *host) isLone() bool { return len(h.s.groups) == 1 }
 
 // storageConfig describes a host's files in its next life.
@@ -240,7 +241,8 @@ func (h *host) attempt(cfg storage.Config) (err error) {
 	return nil
 }
 
-// logRefused checks that a log that does not open has a reason, and decides whether the host tries again.
+// logRefused checks that a log that does not open has a reason, and decides whether the host tries
+// again.
 func (h *host) logRefused(err error) {
 	h.disk.cutAt = 0
 	switch {
@@ -342,8 +344,8 @@ func (n *node) isAlone() bool {
 	return !slices.ContainsFunc(n.members, func(o *node) bool { return o != n && o.up })
 }
 
-// crash kills a host. With power only the process dies, and its files stay as readers saw them. Without power the disk
-// decides, and the cut may happen during a group commit.
+// crash kills a host. With power only the process dies, and its files stay as readers saw them.
+// Without power the disk decides, and the cut may happen during a group commit.
 func (h *host) crash(r *rand.Rand, power bool) {
 	if !h.up {
 		return
@@ -378,7 +380,8 @@ func (h *host) stop() {
 	}
 }
 
-// seal closes the storage, unless a lone node's member has, and ends the host. harmed counts the lost writes before the close.
+// seal closes the storage, unless a lone node's member has, and ends the host. harmed counts the
+// lost writes before the close.
 func (h *host) seal(harmed int) {
 	h.stopping = true
 	err := h.storage.Close()
@@ -420,8 +423,9 @@ func (h *host) ended() {
 	}
 }
 
-// pump lets the log write its pending data after the disk's latency. A group commit happens at one instant and is
-// reported later. A power failure in between cuts it before one of its file operations.
+// pump lets the log write its pending data after the disk's latency. A group commit happens at one
+// instant and is reported later. A power failure in between cuts it before one of its file
+// operations.
 func (h *host) pump() {
 	if h.disk.busy {
 		return

@@ -8,9 +8,10 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have protocol level 1 to 5, so nodes also go
-// back. A node that is refused for its level is upgraded for good, and all are once the faults have ended. In another third,
-// each life decides for itself about lease reads.
+// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have
+// protocol level 1 to 5, so nodes also go back. A node that is refused for its level is upgraded
+// for good, and all are once the faults have ended. In another third, each life decides for itself
+// about lease reads.
 
 func (s *run) mixesLevels() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0 }
 
@@ -47,7 +48,8 @@ func (n *node) drawLeaseReads() bool {
 	return n.s.shape.leaseReads && (!mixed || n.lot(5)%2 == 0)
 }
 
-// refusedForLevel upgrades a node that has stopped, or did not start, because of its level. It reports whether that was why.
+// refusedForLevel upgrades a node that has stopped, or did not start, because of its level. It
+// reports whether that was why.
 func (n *node) refusedForLevel(err error) bool {
 	var refused *replica.LevelError
 	if !errors.As(err, &refused) {
@@ -61,8 +63,9 @@ func (n *node) refusedForLevel(err error) bool {
 	return true
 }
 
-// checkRaise checks a membership that a leader has just written. The level never falls. It rises only if every member has had the new
-// one at some time, except for members without a known disk that are learners, or belong to a new cluster.
+// checkRaise checks a membership that a leader has just written. The level never falls. It rises
+// only if every member has had the new one at some time, except for members without a known disk
+// that are learners, or belong to a new cluster.
 func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	if before == nil || next.RequiredLevel() == before.RequiredLevel() {
 		return
@@ -81,7 +84,8 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	}
 }
 
-// checkTimeLevel checks that a leader writes a time only to a log whose level keeps older nodes out.
+// checkTimeLevel checks that a leader writes a time only to a log whose level keeps older nodes
+// out.
 func (k *checker) checkTimeLevel(n *node) {
 	if level := n.core.Membership().RequiredLevel(); level < codec.Level2 {
 		k.s.violate("node %d writes the time at level %d", n.id, level)

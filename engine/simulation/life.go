@@ -39,7 +39,8 @@ func (c closing) losses() losses {
 // errChecked ends the start of a node whose log has failed a check.
 var errChecked = errors.New("the log is not what the node had written")
 
-// begin takes the steps of a member's start. After an error the node has not started; see [node.failedToStart].
+// begin takes the steps of a member's start. After an error the node has not started; see
+// [node.failedToStart].
 func (n *node) begin() error {
 	n.life++
 	n.thisLife = thisLife{armed: consensus.Never, machine: machine{n: n}, pipes: map[codec.NodeID]*pipe{}, streams: map[uint64]bool{}}
@@ -83,11 +84,12 @@ func (n *node) initialize() {
 	})
 }
 
-// errStateAhead marks the refusal of a node whose state is that of a damaged snapshot, which its log does not reach.
+// errStateAhead marks the refusal of a node whose state is that of a damaged snapshot, which its
+// log does not reach.
 var errStateAhead = errors.New("its state is ahead of its log")
 
-// failedToStart checks that a refused start had a reason, and decides whether the node tries again. It reports
-// whether the node should do that at once.
+// failedToStart checks that a refused start had a reason, and decides whether the node tries again.
+// It reports whether the node should do that at once.
 func (n *node) failedToStart(err error) (again bool) {
 	n.s.note(28, uint64(n.id))
 	n.s.tracef("node %d does not start: %v", n.id, err)
@@ -109,8 +111,8 @@ func (n *node) failedToStart(err error) (again bool) {
 	return false
 }
 
-// checkRestart compares the log after a restart with what the node had acknowledged. again says that the host did not
-// restart, and closed only this group.
+// checkRestart compares the log after a restart with what the node had acknowledged. again says
+// that the host did not restart, and closed only this group.
 func (n *node) checkRestart(log *wal.Log, st *codec.LogState, again bool) bool {
 	if n.fromEarlierCluster {
 		n.incarnation, n.known = log.Incarnation(), log.Peers()
@@ -144,7 +146,8 @@ func (n *node) checkRestart(log *wal.Log, st *codec.LogState, again bool) bool {
 	return n.s.failure == nil
 }
 
-// checkClose compares the log's statement whether all lives since the vote ended with a seal with how they ended.
+// checkClose compares the log's statement whether all lives since the vote ended with a seal with
+// how they ended.
 func (n *node) checkClose(vote codec.Vote, clean bool) {
 	if vote != n.voteAtStart {
 		n.losses = lostNothing // it was written in the life that just ended, reported or not
@@ -172,7 +175,8 @@ func lastOf(st *codec.LogState) string {
 	return fmt.Sprint(st.Frames[len(st.Frames)-1].LastID())
 }
 
-// flushed is the log's callback. After the end of a host's life only what its Close made durable counts.
+// flushed is the log's callback. After the end of a host's life only what its Close made durable
+// counts.
 func (n *node) flushed(hostLife int, seq uint64, err error) {
 	if hostLife != n.host.life || n.dying {
 		return
@@ -205,8 +209,8 @@ func (n *node) flushed(hostLife int, seq uint64, err error) {
 		report()
 		return
 	}
-	// The report is delayed. Writes submitted meanwhile belong to the next batch and must not profit from it. After an
-	// error nothing may be reported.
+	// The report is delayed. Writes submitted meanwhile belong to the next batch and must not
+	// profit from it. After an error nothing may be reported.
 	delay := n.s.shape.flush / 2
 	if err != nil {
 		delay *= 8 // the node goes on to write
@@ -214,8 +218,8 @@ func (n *node) flushed(hostLife int, seq uint64, err error) {
 	n.s.after(exponential(n.s.net.disk, delay), report)
 }
 
-// retire closes a node cleanly and first transfers its leadership, if it leads. Half of the time it closes the host's other
-// nodes too.
+// retire closes a node cleanly and first transfers its leadership, if it leads. Half of the time it
+// closes the host's other nodes too.
 func (n *node) retire() {
 	n.s.tracef("node %d is to stop, and may transfer its leadership to one of nodes %d", n.id, n.core.Successors())
 	all := !n.isAlone() && n.rng.IntN(2) == 0
@@ -226,7 +230,8 @@ func (n *node) retire() {
 	}
 }
 
-// close takes the steps of a member's close, after it has stopped. The last member's end closes the host.
+// close takes the steps of a member's close, after it has stopped. The last member's end closes the
+// host.
 func (n *node) close() {
 	alone, harmed, poisoned := n.isAlone(), n.disk.harmed, n.poisoned
 	_, err := n.current.Close(&n.work)
@@ -252,15 +257,16 @@ func (n *node) checkClosed(err error) {
 	}
 }
 
-// checkLocked checks that no other process could open the directory of a node that still works on its snapshots.
+// checkLocked checks that no other process could open the directory of a node that still works on
+// its snapshots.
 func (n *node) checkLocked() {
 	if _, err := n.disk.mem.Lock(lockFile, 0o600); err == nil {
 		n.s.violate("node %d has unlocked its directory while its snapshots are open, so another process can write them too", n.id)
 	}
 }
 
-// checkAllAnswered checks that a closed member has answered all callers that it knew. Requests that it has not read are
-// answered elsewhere.
+// checkAllAnswered checks that a closed member has answered all callers that it knew. Requests that
+// it has not read are answered elsewhere.
 func (n *node) checkAllAnswered() {
 	readers := -len(n.inbox.Reads)
 	for _, r := range n.reads {

@@ -7,11 +7,12 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package peers promise to survive. So
-// although the restored nodes have an excuse, every later leader must have the entry that was acknowledged.
+// A healthy cluster loses entries with restored disks, in the ways that rules 7 and 8 of package
+// peers promise to survive. So although the restored nodes have an excuse, every later leader must
+// have the entry that was acknowledged.
 
-// loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not committed, one
-// with a restored leader, and one with a group that opens late.
+// loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not
+// committed, one with a restored leader, and one with a group that opens late.
 // Some runs give up a log on purpose instead.
 func (s *run) loseAcknowledged() {
 	if s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
@@ -47,7 +48,8 @@ func (s *run) loseAcknowledged() {
 	}
 }
 
-// restorable returns the leader of a settled cluster, the other voters and the membership, or nils if the cases don't apply to them.
+// restorable returns the leader of a settled cluster, the other voters and the membership, or nils
+// if the cases don't apply to them.
 func (s *run) restorable() (l *node, others []*node, m *codec.Membership) {
 	l = s.leader()
 	m = s.check.seen[l.id].member
@@ -64,8 +66,8 @@ func (s *run) restorable() (l *node, others []*node, m *codec.Membership) {
 	return l, others, m
 }
 
-// restoreBeforeCommit restores a follower that has acknowledged an entry which is not committed yet. The leader stores nothing about
-// such an entry, so only the follower's denial shows the loss.
+// restoreBeforeCommit restores a follower that has acknowledged an entry which is not committed
+// yet. The leader stores nothing about such an entry, so only the follower's denial shows the loss.
 func (s *run) restoreBeforeCommit() {
 	l, followers, m := s.restorable()
 	if l == nil || writes(m, oneOf(l.id, followers[0].id)) {
@@ -90,8 +92,8 @@ func (s *run) restoreBeforeCommit() {
 	s.await("equal logs after a follower lost an entry that it had acknowledged before the commit", s.settled)
 }
 
-// restoreAllButOne restores the leader and all followers but one from copies that were made while they ran. Nobody can prove that,
-// but the one that is left knows the entry to be committed.
+// restoreAllButOne restores the leader and all followers but one from copies that were made while
+// they ran. Nobody can prove that, but the one that is left knows the entry to be committed.
 func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) {
 	intact, restored := followers[0], append(followers[1:], l)
 	if isWitness(m, intact.id) {
@@ -124,8 +126,8 @@ func (s *run) restoreAllButOne(l *node, followers []*node, m *codec.Membership) 
 	}
 }
 
-// restoreAllFollowers restores every follower from a copy that was made while it ran. The leader runs on, but has stepped down by
-// the time they return, so only what it has stored can tell them.
+// restoreAllFollowers restores every follower from a copy that was made while it ran. The leader
+// runs on, but has stepped down by the time they return, so only what it has stored can tell them.
 func (s *run) restoreAllFollowers(l *node, followers []*node) {
 	entry, ok := s.writeAfterImages(l, followers)
 	if !ok {
@@ -143,8 +145,9 @@ func (s *run) restoreAllFollowers(l *node, followers []*node) {
 	s.keeps(entry, "all followers were restored from copies that lack it")
 }
 
-// restartAfterToldOfLoss commits an entry with as few followers as possible, and restores one of them. Once that one knows, the
-// other holders fall silent and it restarts. It must not help to elect a node without the entry.
+// restartAfterToldOfLoss commits an entry with as few followers as possible, and restores one of
+// them. Once that one knows, the other holders fall silent and it restarts. It must not help to
+// elect a node without the entry.
 func (s *run) restartAfterToldOfLoss(l *node, followers []*node, m *codec.Membership) {
 	holders, followers := s.splitAtQuorum(l, followers, m)
 	if len(followers) == 0 {
@@ -236,7 +239,8 @@ func (s *run) splitAtQuorum(l *node, followers []*node, m *codec.Membership) (ho
 	return holders, followers
 }
 
-// writeAfterImages takes images of running nodes, and then has the leader acknowledge an entry that all of them hold.
+// writeAfterImages takes images of running nodes, and then has the leader acknowledge an entry that
+// all of them hold.
 func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bool) {
 	for _, n := range nodes {
 		n.image = nil
@@ -259,7 +263,8 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 	return l.ghost.mem.entries[s.workload.ops[number].at.index-1].id, true
 }
 
-// unfitForRestore reports whether a node has no usable image, or its leader remembers no epoch by which to notice a restore.
+// unfitForRestore reports whether a node has no usable image, or its leader remembers no epoch by
+// which to notice a restore.
 func (n *node) unfitForRestore(l *node) bool {
 	return !n.image.isOf(n.host) || n.isImpaired() || l.metadata.Epoch(n.id).Number == 0
 }
@@ -284,7 +289,8 @@ func (s *run) leadsWithout(entry codec.LogID) *node {
 	return nil
 }
 
-// keeps expects the cluster to recover, and no node to lead without an acknowledged entry meanwhile.
+// keeps expects the cluster to recover, and no node to lead without an acknowledged entry
+// meanwhile.
 func (s *run) keeps(entry codec.LogID, although string) {
 	lifts := s.counts[CountLifts]
 	s.await("equal logs after "+although, func() bool {
@@ -293,8 +299,8 @@ func (s *run) keeps(entry codec.LogID, although string) {
 		}
 		return s.settled()
 	})
-	// A learner with files of an earlier cluster may be the one that gives the entry back. The simulator
-	// can't follow its leadership, which says nothing of the cluster.
+	// A learner with files of an earlier cluster may be the one that gives the entry back. The
+	// simulator can't follow its leadership, which says nothing of the cluster.
 	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || s.counts[CountLifts] > lifts {
 		s.violate("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
 	}

@@ -7,12 +7,13 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// In a seventh of the runs, most lives of a node want other data in the membership, and some want none. The checks of levels.go
-// apply to the level that this needs.
+// In a seventh of the runs, most lives of a node want other data in the membership, and some want
+// none. The checks of levels.go apply to the level that this needs.
 
 func (s *run) hasMemberData() bool { return s.trial == nil && mix(s.seed, 0xda7a)%7 == 0 }
 
-// drawMemberData returns the setting of a node's next life. It stays the same once the faults have ended.
+// drawMemberData returns the setting of a node's next life. It stays the same once the faults have
+// ended.
 func (n *node) drawMemberData() string {
 	switch {
 	case !n.s.hasMemberData() || n.s.healing:
@@ -23,7 +24,8 @@ func (n *node) drawMemberData() string {
 	return fmt.Sprintf("node %d in life %d", n.id, n.life)
 }
 
-// awaitMemberData expects the data of all running members in the membership, unless a missing member holds the level back.
+// awaitMemberData expects the data of all running members in the membership, unless a missing
+// member holds the level back.
 func (s *run) awaitMemberData() {
 	if !s.hasMemberData() {
 		return

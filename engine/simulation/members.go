@@ -18,8 +18,8 @@ const (
 
 func addressOf(id codec.NodeID, moves int) string { return fmt.Sprintf("node%d:%d", id, 1000+moves) }
 
-// newMembership returns a safe membership with one config over these voters and learners. Half of the time it uses a
-// majority, else a random quorum system. witnesses are among the nodes.
+// newMembership returns a safe membership with one config over these voters and learners. Half of
+// the time it uses a majority, else a random quorum system. witnesses are among the nodes.
 func newMembership(r *rand.Rand, mode codec.VoteMode, nodes []codec.Node, voters []codec.NodeID) codec.Membership {
 	m := codec.Membership{Mode: mode, Nodes: slices.Clone(nodes)}
 	slices.SortFunc(m.Nodes, func(a, b codec.Node) int { return cmp.Compare(a.ID, b.ID) })
@@ -30,7 +30,8 @@ func newMembership(r *rand.Rand, mode codec.VoteMode, nodes []codec.Node, voters
 	return m
 }
 
-// drawQuorum replaces the quorum system of a membership with a single config, if it finds a safe one.
+// drawQuorum replaces the quorum system of a membership with a single config, if it finds a safe
+// one.
 func drawQuorum(r *rand.Rand, m *codec.Membership) {
 	before := m.Configs[0]
 	voters := before.Voters
@@ -95,7 +96,8 @@ func drawGroups(r *rand.Rand, voters []codec.NodeID) []codec.QuorumGroup {
 	return groups
 }
 
-// firstMembership draws the initial membership of these nodes: voters, of which the last may be a witness, and learners.
+// firstMembership draws the initial membership of these nodes: voters, of which the last may be a
+// witness, and learners.
 func firstMembership(r *rand.Rand, mode codec.VoteMode, members []codec.NodeID, voters int) codec.Membership {
 	priorities := r.IntN(3) == 0
 	witness := voters >= 3 && r.IntN(5) == 0

@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// node is a host's member of one group, or may become one, over all its lives. engine/internal/replica decides what it
-// does; this type supplies time and input.
+// node is a host's member of one group, or may become one, over all its lives.
+// engine/internal/replica decides what it does; this type supplies time and input.
 //
 // Owner: the run.
 type node struct {
@@ -84,8 +84,8 @@ type thisLife struct {
 	writtenSeq, flushedSeq uint64                 // newest write, and newest known to be durable
 }
 
-// assembly has the parts and settings with which a node was started. Each stays that of an earlier life until a
-// start reaches the step that assigns it.
+// assembly has the parts and settings with which a node was started. Each stays that of an earlier
+// life until a start reaches the step that assigns it.
 type assembly struct {
 	level      codec.Level
 	leaseReads bool
@@ -105,7 +105,8 @@ type assembly struct {
 	subject   *subject
 }
 
-// biography is what has happened to a node and its log over all its lives. The checks judge it by that.
+// biography is what has happened to a node and its log over all its lives. The checks judge it by
+// that.
 type biography struct {
 	ghost          ghost
 	losses         losses
@@ -127,7 +128,8 @@ type biography struct {
 	informed       bool           // was told so by a peer
 	refused        bool           // a peer reported that its log diverged
 
-	// highestLevel is the level of all lives, if above 1. No later life has a level below upgradedTo.
+	// highestLevel is the level of all lives, if above 1. No later life has a level below
+	// upgradedTo.
 	highestLevel, upgradedTo codec.Level
 
 	// lateIn is the last life of its host that began without it. lossesWhileClosed are those of the
@@ -148,7 +150,8 @@ type lastRound struct {
 	idleRounds int // successive rounds that asked for another one at once
 }
 
-// Limits in bytes for what waits in a node, or in all nodes of a host, small so that they are reached.
+// Limits in bytes for what waits in a node, or in all nodes of a host, small so that they are
+// reached.
 const (
 	unappliedBytesMax = 16 << 10
 	forwardBytesMax   = 2 << 10
@@ -267,7 +270,8 @@ func (n *node) take(inbox *replica.Inbox) {
 	}
 }
 
-// idleRoundsMax is how many successive rounds may ask for another one at once. There are some after a burst of requests.
+// idleRoundsMax is how many successive rounds may ask for another one at once. There are some after
+// a burst of requests.
 const idleRoundsMax = 200
 
 func (n *node) carryOut() {

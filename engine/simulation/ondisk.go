@@ -52,7 +52,8 @@ func (m diskMachine) store(id codec.LogID) {
 	d.states = append(d.states, storedState{effect{m.index, m.hash}, id})
 }
 
-// EstimateStateBytes implements [pipeline.SizeEstimator]. The size is unknown in a third of the runs.
+// EstimateStateBytes implements [pipeline.SizeEstimator]. The size is unknown in a third of the
+// runs.
 func (m diskMachine) EstimateStateBytes() int64 {
 	return []int64{0, 20 << 10, 200 << 10}[mix(m.n.s.seed, 0xe571)%3]
 }
@@ -86,8 +87,8 @@ type backgroundMachine struct{ diskMachine }
 // syncsInBackground reports whether the state machine of a node's current life does.
 func (n *node) syncsInBackground() bool { return mix(n.s.seed, uint64(n.id)<<32|uint64(n.life))%2 == 0 }
 
-// StartSync implements [pipeline.BackgroundSyncer]. Nothing becomes durable before the node waits, and then perhaps more
-// than it has asked for.
+// StartSync implements [pipeline.BackgroundSyncer]. Nothing becomes durable before the node waits,
+// and then perhaps more than it has asked for.
 func (m backgroundMachine) StartSync() (func() (codec.LogID, error), error) {
 	m.checkNoSync("StartSync")
 	n, life, asked := m.n, m.n.life, len(m.n.database.states)-1
@@ -113,7 +114,8 @@ func (m diskMachine) checkNoSync(call string) {
 	}
 }
 
-// Apply implements [pipeline.StateMachine]. It stores each entry by itself, so that a life may begin within a frame.
+// Apply implements [pipeline.StateMachine]. It stores each entry by itself, so that a life may
+// begin within a frame.
 func (m diskMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
 	for i := range entries {
 		m.checkDurable(entries[i].ID)
@@ -198,8 +200,8 @@ func (m diskMachine) load(r io.Reader) (rest []byte, err error) {
 	return b[size:], m.machine.Restore(bytes.NewReader(b[:size]))
 }
 
-// isAheadOfLog reports whether a starting node's database has an entry that neither its log nor its snapshot reaches. The
-// start must refuse such a node.
+// isAheadOfLog reports whether a starting node's database has an entry that neither its log nor its
+// snapshot reaches. The start must refuse such a node.
 func (n *node) isAheadOfLog(from *snapshots.StartPoint) bool {
 	return n.database.newest().id.Index > max(n.ghost.disk.last().Index, from.Base.ID.Index)
 }
@@ -215,8 +217,9 @@ func (n *node) sessionTable(captured []byte) *session.Table {
 	return table
 }
 
-// withoutAnswers describes how captured sessions would treat each command of the run if it were repeated. That must be equal
-// on all nodes, although sessions that were rebuilt from the log lack some answers.
+// withoutAnswers describes how captured sessions would treat each command of the run if it were
+// repeated. That must be equal on all nodes, although sessions that were rebuilt from the log lack
+// some answers.
 func (n *node) withoutAnswers(captured []byte) []byte {
 	table := n.sessionTable(captured)
 	b := fmt.Appendln(nil, table.Len(), table.Time())
@@ -237,8 +240,9 @@ func (n *node) withoutAnswers(captured []byte) []byte {
 	return b
 }
 
-// expectSessions is called before the applier of a node is closed. The returned function checks that the answers of sessions were
-// saved, so that the next life need not rebuild any from the log, unless a failure, a disk fault or a restore prevents that.
+// expectSessions is called before the applier of a node is closed. The returned function checks
+// that the answers of sessions were saved, so that the next life need not rebuild any from the log,
+// unless a failure, a disk fault or a restore prevents that.
 func (n *node) expectSessions() (check func()) {
 	if !n.s.opts.OnDisk || n.witness || n.member.Failure() != nil {
 		return func() {}
@@ -262,8 +266,9 @@ func (n *node) expectSessions() (check func()) {
 	}
 }
 
-// needPeerThatIsBehind makes the quorum of a healthy cluster depend on a follower that lacks purged entries, at a time when the
-// leader can take no snapshot: during a restore, or after a crash. Writes must succeed all the same.
+// needPeerThatIsBehind makes the quorum of a healthy cluster depend on a follower that lacks purged
+// entries, at a time when the leader can take no snapshot: during a restore, or after a crash.
+// Writes must succeed all the same.
 func (s *run) needPeerThatIsBehind() {
 	if !s.opts.OnDisk || s.mixesLevels() || len(s.groups) > 1 {
 		return
@@ -316,8 +321,8 @@ func (s *run) needPeerThatIsBehind() {
 	s.finally()
 }
 
-// withoutWhichNeeded returns nodes without which the leader still has its quorums, but only with the given follower. It returns nil
-// if there are none.
+// withoutWhichNeeded returns nodes without which the leader still has its quorums, but only with
+// the given follower. It returns nil if there are none.
 func (s *run) withoutWhichNeeded(l, follower *node) (absent []*node) {
 	m := s.check.newest()
 	present := func(id codec.NodeID) bool { return s.member(s.node(id)) && !slices.Contains(absent, s.node(id)) }

@@ -55,8 +55,9 @@ func (h *host) admits(peer codec.NodeID, incarnation codec.Incarnation) bool {
 	return true
 }
 
-// hears checks that a node counts messages of a member only after recording its incarnation, or with that in the membership.
-// After a crash it could otherwise accept another disk, which has forgotten what those messages promised.
+// hears checks that a node counts messages of a member only after recording its incarnation, or
+// with that in the membership. After a crash it could otherwise accept another disk, which has
+// forgotten what those messages promised.
 func (k *checker) hears(n *node, have *seen) {
 	if n.in.Kind != consensus.InputMessage || have.member == nil {
 		return
@@ -66,9 +67,9 @@ func (k *checker) hears(n *node, have *seen) {
 	}
 }
 
-// finds reports whether a node can connect to a peer: the peer listens at its address in the membership or at the one
-// that it last announced, either of which may be newer, and has the right incarnation. After the faults, operators may
-// let a node listen at its address in any membership.
+// finds reports whether a node can connect to a peer: the peer listens at its address in the
+// membership or at the one that it last announced, either of which may be newer, and has the right
+// incarnation. After the faults, operators may let a node listen at its address in any membership.
 func (n *node) finds(peer codec.NodeID) bool {
 	o := n.s.host(peer)
 	if !o.incarnation.IsZero() && !n.admits(peer, o.incarnation) {

@@ -26,7 +26,8 @@ var (
 // root is the module's root directory.
 const root = "../.."
 
-// TestPlantedApply checks that the old text of every planted bug exists, and any test that it names.
+// TestPlantedApply checks that the old text of every planted bug exists, and any test that it
+// names.
 func TestPlantedApply(t *testing.T) {
 	for _, p := range planted.Load(t, root, "testdata/planted") {
 		if _, err := p.Apply(); err != nil {
@@ -41,11 +42,13 @@ func TestPlantedApply(t *testing.T) {
 	}
 }
 
-// plantedDefault are tested with every change: some in the protocol, one in the log, one in the encoding.
+// plantedDefault are tested with every change: some in the protocol, one in the log, one in the
+// encoding.
 var plantedDefault = []string{"late_completion", "message_checksum", "no_directory_sync", "joint_by_last"}
 
-// TestPlantedAreFound builds the simulator with each of its planted bugs and expects some seed to fail. Bugs named
-// groups_* need several groups to show, and those named ondisk_* state machines on disk.
+// TestPlantedAreFound builds the simulator with each of its planted bugs and expects some seed to
+// fail. Bugs named groups_* need several groups to show, and those named ondisk_* state machines on
+// disk.
 func TestPlantedAreFound(t *testing.T) {
 	switch {
 	case *findFlag:
@@ -101,8 +104,8 @@ func flagsToSearch(p planted.Bug, first, count int) []string {
 		"-seeds", fmt.Sprint(count), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_"))}
 }
 
-// savedSeeds returns the seed that found each bug in the run of -plantedsaved. If it still does, the
-// seeds before it need not run.
+// savedSeeds returns the seed that found each bug in the run of -plantedsaved. If it still does,
+// the seeds before it need not run.
 func savedSeeds(t *testing.T) map[string]int {
 	if *plantedSavedFlag == "" {
 		return nil

@@ -11,8 +11,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// A node may run another version of the state machine, whose answers to plain entries and whose digest differ. Its
-// snapshots are correct, so the node can continue with the right version, and no other node gets a wrong state.
+// A node may run another version of the state machine, whose answers to plain entries and whose
+// digest differ. Its snapshots are correct, so the node can continue with the right version, and no
+// other node gets a wrong state.
 
 // program is the version that a node runs.
 type program struct {
@@ -33,7 +34,8 @@ func (m *machine) skew(v uint64) uint64 {
 // Digest implements [pipeline.Digester].
 func (m *machine) Digest() uint64 { return m.skew(mix(m.hash, uint64(m.index))) }
 
-// answer returns the answer to an entry. Answers in sessions are correct, because snapshots contain them.
+// answer returns the answer to an entry. Answers in sessions are correct, because snapshots contain
+// them.
 func (m *machine) answer(at codec.Index) uint64 {
 	committed := m.n.s.check.historyOf(m.n).committed // a node of an earlier cluster may be ahead of it
 	if int(at) <= len(committed) && committed[at-1].kind == codec.EntryNormal {
@@ -43,7 +45,8 @@ func (m *machine) answer(at codec.Index) uint64 {
 	return uint64(at)
 }
 
-// startOtherVersion restarts a node with the other version, if none runs it yet and nodes compare their states.
+// startOtherVersion restarts a node with the other version, if none runs it yet and nodes compare
+// their states.
 func (a *admin) startOtherVersion(r *rand.Rand) {
 	n := a.s.faults.victim(r)
 	if a.s.shape.compare == pipeline.CompareOff || n.witness || !n.up || n.lost() || a.s.nodeWithOtherVersion() != nil {
@@ -66,8 +69,8 @@ func (s *run) nodeWithOtherVersion() *node {
 	return nil
 }
 
-// diverged handles a node that stopped because its state differs, and reports whether that is right. Its operator
-// restarts it with the right version.
+// diverged handles a node that stopped because its state differs, and reports whether that is
+// right. Its operator restarts it with the right version.
 func (n *node) diverged(err error) bool {
 	if !n.program.other || !errors.As(err, new(*replica.DivergedError)) {
 		return false
@@ -94,8 +97,9 @@ func (s *run) checkDivergenceReport(n *node, x notice.StatesDiverged) {
 	}
 }
 
-// awaitSameVersion waits until a node with the other version was noticed and restarted. Only results that all nodes have
-// had since they loaded their states are compared. A host that restarts for another group may leave none, until the next write.
+// awaitSameVersion waits until a node with the other version was noticed and restarted. Only
+// results that all nodes have had since they loaded their states are compared. A host that restarts
+// for another group may leave none, until the next write.
 func (s *run) awaitSameVersion() {
 	for {
 		s.await("the same state machine everywhere", func() bool {
@@ -108,16 +112,16 @@ func (s *run) awaitSameVersion() {
 	}
 }
 
-// comparable reports whether nodes that have applied the same log have something to compare: digests, or their results for
-// the last plain entry.
+// comparable reports whether nodes that have applied the same log have something to compare:
+// digests, or their results for the last plain entry.
 func (s *run) comparable() bool {
 	return s.shape.compare == pipeline.CompareDigests || !slices.ContainsFunc(s.nodes, func(n *node) bool {
 		return s.member(n) && !n.witness && n.machine.plain == 0
 	})
 }
 
-// unnoticed names a node that still runs the other version in a healthy cluster although others could have detected it,
-// or returns "".
+// unnoticed names a node that still runs the other version in a healthy cluster although others
+// could have detected it, or returns "".
 func (s *run) unnoticed() string {
 	odd := s.nodeWithOtherVersion()
 	if odd == nil || !s.member(odd) {

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/engine/simulation/internal/quorums"
 )
 
-// The checks ask about quorums in many places, so the functions of package quorums have short names.
+// The checks ask about quorums in many places, so the functions of package quorums have short
+// names.
 var (
 	elects        = quorums.Elects
 	writes        = quorums.Writes

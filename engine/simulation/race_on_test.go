@@ -2,6 +2,6 @@
 
 package simulation
 
-// raceEnabled says that the race detector slows the tests down. They run fewer seeds then, since one goroutine has no
-// races.
+// raceEnabled says that the race detector slows the tests down. They run fewer seeds then, since
+// one goroutine has no races.
 const raceEnabled = true

@@ -10,8 +10,8 @@ import (
 
 // reading is a client's linearizable read.
 type reading struct {
-	// floor is the lowest index that the answer may show. Everything up to it had been acknowledged or shown to a
-	// client when the read was requested.
+	// floor is the lowest index that the answer may show. Everything up to it had been acknowledged
+	// or shown to a client when the read was requested.
 	floor point
 	lease bool        // requested with the leader's lease; after the answer: confirmed by it
 	index codec.Index // read index, which must be applied first
@@ -31,7 +31,8 @@ func (w *workload) read(n *node, lease bool, done func(ok bool)) {
 	n.post(func(m *replica.Inbox) { m.Reads = append(m.Reads, replica.Read{Caller: r, Lease: lease}) })
 }
 
-// answerRead handles a member's answer to a read, and reads the state machine once the index is applied.
+// answerRead handles a member's answer to a read, and reads the state machine once the index is
+// applied.
 func (n *node) answerRead(a *replica.ReadAnswer) {
 	r := a.Caller.(*reading)
 	switch a.Step {
@@ -63,8 +64,8 @@ func (n *node) endRead(r *reading, ok bool) {
 	}
 }
 
-// show returns the state at an index to the client. For a read by lease it checks the lease again, possibly some time
-// after the read.
+// show returns the state at an index to the client. For a read by lease it checks the lease again,
+// possibly some time after the read.
 func (n *node) show(r *reading, shows codec.Index) {
 	r.given = true
 	answer := func() {

@@ -13,7 +13,8 @@ import (
 
 func (s *run) relays() bool { return s.trial == nil && mix(s.seed, 0x7e1a7)%3 == 0 }
 
-// drawForwardBytes gives some lives a lower limit than their peers, so that they refuse a batch and accept the next.
+// drawForwardBytes gives some lives a lower limit than their peers, so that they refuse a batch and
+// accept the next.
 func (n *node) drawForwardBytes() int {
 	if h := &n.s.shape; n.s.relays() && !h.overloads && n.lot(8)%2 == 0 {
 		return h.forwardBytes / 8

@@ -15,8 +15,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Nodes that repair themselves. engine/internal/storage decides that and moves the files. The simulator answers whether the
-// groups have leaders, interrupts the repair, and passes the emptied disk on to a host with a new id.
+// Nodes that repair themselves. engine/internal/storage decides that and moves the files. The
+// simulator answers whether the groups have leaders, interrupts the repair, and passes the emptied
+// disk on to a host with a new id.
 
 var (
 	errNoLeader = errors.New("a group has no leader")
@@ -62,7 +63,8 @@ func isSetAside(name string) bool { return strings.Contains(name, "/damaged-") &
 // isInUse reports whether a file has data, and is where a node looks for it.
 func isInUse(name string) bool { return holdsData(name) && !isSetAside(name) }
 
-// missingFrom returns the files for which there is none with the same name and contents, in whichever folder.
+// missingFrom returns the files for which there is none with the same name and contents, in
+// whichever folder.
 func (v inventory) missingFrom(other inventory) (missing []string) {
 	type file struct {
 		base string
@@ -80,20 +82,22 @@ func (v inventory) missingFrom(other inventory) (missing []string) {
 	return missing
 }
 
-// mayRepair reports whether a host is set up to repair itself. One that has not run yet may have an imported state without a log.
+// mayRepair reports whether a host is set up to repair itself. One that has not run yet may have an
+// imported state without a log.
 func (h *host) mayRepair() bool {
 	return h.s.faults.on[ClassRepair] && !h.fromEarlierCluster && !h.incarnation.IsZero()
 }
 
-// rotForRepair damages a log and restarts its node at once, since other damage is found too rarely. The repair is counted when
-// it is finished.
+// rotForRepair damages a log and restarts its node at once, since other damage is found too rarely.
+// The repair is counted when it is finished.
 func (f *faults) rotForRepair(r *rand.Rand, n *node) {
 	if n.up && !f.s.opts.OnDisk && n.mayLoseDisk() && n.disk.rot(r) {
 		f.restartToDetect(r, n)
 	}
 }
 
-// awaitLeaders implements [storage.Config].AwaitLeaders, and checks that the host has a reason to ask.
+// awaitLeaders implements [storage.Config].AwaitLeaders, and checks that the host has a reason to
+// ask.
 func (h *host) awaitLeaders(groups []codec.GroupID) error {
 	d := h.disk
 	if d.cut != nil {
@@ -126,7 +130,8 @@ func (h *host) awaitLeaders(groups []codec.GroupID) error {
 	return nil
 }
 
-// repairOps is about the number of file operations of a repair, beside one for each file that it moves.
+// repairOps is about the number of file operations of a repair, beside one for each file that it
+// moves.
 const repairOps = 60
 
 // cutRepair may make the process die, or the power fail, during a repair that was allowed.
@@ -142,8 +147,8 @@ func (d *disk) cutRepair() {
 	}
 }
 
-// interrupted records a cut during a start. If it decides about each name by itself, it can lose both names of a file that was
-// moved to another folder, which no journaling file system does.
+// interrupted records a cut during a start. If it decides about each name by itself, it can lose
+// both names of a file that was moved to another folder, which no journaling file system does.
 func (d *disk) interrupted() {
 	if d.givenUp == nil {
 		return
@@ -159,7 +164,8 @@ func (d *disk) interrupted() {
 // repairAttemptsMax is how often a host tries to repair itself while a group has no leader.
 const repairAttemptsMax = 8
 
-// repairsLater reports whether a host whose start has failed tries to repair itself again. A read that fails can hide the marker.
+// repairsLater reports whether a host whose start has failed tries to repair itself again. A read
+// that fails can hide the marker.
 func (h *host) repairsLater(err error) bool {
 	if errors.Is(err, errNoLeader) {
 		return h.repairAttempts < repairAttemptsMax
@@ -170,7 +176,8 @@ func (h *host) repairsLater(err error) bool {
 // isRepaired reports whether a repair has left a directory without an identity.
 func (d *disk) isRepaired() bool { return d.givenUp != nil && !d.has(place{name: identityFile}) }
 
-// joinAgain checks the result of a repair, and lets the host's groups join under a new id, on the same disk.
+// joinAgain checks the result of a repair, and lets the host's groups join under a new id, on the
+// same disk.
 func (h *host) joinAgain() {
 	d, f := h.disk, &h.s.faults
 	h.s.note(27, uint64(h.id))
@@ -198,8 +205,8 @@ func (h *host) joinAgain() {
 	next.start()
 }
 
-// repairHealthyFollower damages the log of a follower in a healthy cluster. Once it has repaired itself, it must join and catch up,
-// also if its disk then fills up.
+// repairHealthyFollower damages the log of a follower in a healthy cluster. Once it has repaired
+// itself, it must join and catch up, also if its disk then fills up.
 func (s *run) repairHealthyFollower() {
 	if !s.faults.on[ClassRepair] || s.opts.OnDisk || s.reverts() || len(s.hosts) >= nodesMax {
 		return

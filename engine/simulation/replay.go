@@ -7,9 +7,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// keptMax is the number of old messages kept per direction to be delivered again. A new message replaces a random one,
-// so some become very old. Append replies, which acknowledge entries, are kept more often. Requests to campaign are
-// always kept, separately, because they are rare.
+// keptMax is the number of old messages kept per direction to be delivered again. A new message
+// replaces a random one, so some become very old. Append replies, which acknowledge entries, are
+// kept more often. Requests to campaign are always kept, separately, because they are rare.
 const keptMax = 24
 
 // keep stores a message to be delivered again.
@@ -31,8 +31,9 @@ func (w *network) keep(l *link, e *envelope) {
 	}
 }
 
-// replay delivers old messages again. A leader usually gets old acknowledgements of its peers, or their messages as
-// former leaders together with its next timers. Other nodes sometimes get requests to campaign.
+// replay delivers old messages again. A leader usually gets old acknowledgements of its peers, or
+// their messages as former leaders together with its next timers. Other nodes sometimes get
+// requests to campaign.
 func (w *network) replay(n *node, r *rand.Rand) bool {
 	from := n.s.nodes[r.IntN(len(n.s.nodes))]
 	l := w.link(from.id, n.id)
@@ -61,7 +62,8 @@ func (w *network) replay(n *node, r *rand.Rand) bool {
 	return true
 }
 
-// answerAgain delivers a leader's old answers to forwarded proposals again while a node waits for a new one.
+// answerAgain delivers a leader's old answers to forwarded proposals again while a node waits for a
+// new one.
 func (w *network) answerAgain(n *node) {
 	f := &w.s.faults
 	if r := f.rolls[ClassReplay]; f.on[ClassReplay] && !w.s.healing && r.IntN(4) == 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Administrative requests that take a member more than one step. An administrator who has waited long enough cancels
-// the request and checks the answer to that.
+// Administrative requests that take a member more than one step. An administrator who has waited
+// long enough cancels the request and checks the answer to that.
 
 func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.Request, done func(pipeline.Result, error)) {
 	if n == nil || !n.up {
@@ -30,7 +30,8 @@ func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.
 	})
 }
 
-// changeTo lets a leader carry out a membership change, with new voters as learners first, and checks the answer.
+// changeTo lets a leader carry out a membership change, with new voters as learners first, and
+// checks the answer.
 func (a *admin) changeTo(l *node, r *rand.Rand, want *codec.Membership, done func(took bool)) {
 	at := l.status.MemberAt
 	edit := func(now *codec.Membership) (replica.Wanted, error) {
@@ -58,7 +59,8 @@ func staged(now, want *codec.Membership) bool {
 	return slices.ContainsFunc(now.Nodes, func(n codec.Node) bool { return want.IsVoter(n.ID) && !now.IsVoter(n.ID) })
 }
 
-// requestTransfer requests a transfer of leadership and checks who leads once it is reported as done.
+// requestTransfer requests a transfer of leadership and checks who leads once it is reported as
+// done.
 func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
 	ask := func(c replica.Caller) replica.Request {
 		return replica.Transfer{Caller: c, Target: target, Timeout: logDuration(r, a.s.shape.timeout/50, 8*a.s.shape.timeout)}

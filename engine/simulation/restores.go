@@ -23,7 +23,8 @@ type restoration struct {
 	rest  []byte
 }
 
-// restore restores a state at a leader. Sometimes it starts two, of which the later one ends the other.
+// restore restores a state at a leader. Sometimes it starts two, of which the later one ends the
+// other.
 func (a *admin) restore(r *rand.Rand) {
 	l := a.leader(r)
 	if l == nil || l.witness {

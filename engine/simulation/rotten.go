@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// rotUnderHealthyLeader damages an entry on the disk of a healthy cluster's leader while a follower still needs it. The leader must
-// go on, bring the follower up to date, and get rid of the damaged file, so that it can restart.
+// rotUnderHealthyLeader damages an entry on the disk of a healthy cluster's leader while a follower
+// still needs it. The leader must go on, bring the follower up to date, and get rid of the damaged
+// file, so that it can restart.
 func (s *run) rotUnderHealthyLeader() {
 	if !s.faults.on[ClassRot] || s.over() {
 		return
@@ -56,7 +57,8 @@ func (h *host) noteUnreadable() {
 	}
 }
 
-// dispensableFollower returns an ordinary member without which all groups on its host can commit, or nil.
+// dispensableFollower returns an ordinary member without which all groups on its host can commit,
+// or nil.
 func (s *run) dispensableFollower(l *node) *node {
 	for _, n := range s.nodes {
 		if n != l && s.member(n) && !n.witness && !n.isImpaired() && !n.disk.busy && n.maySpare() {
@@ -71,7 +73,8 @@ func (h *host) maySpare() bool {
 	return !slices.ContainsFunc(h.members, func(n *node) bool { return !n.gone && !n.s.survives(n.s.check.newest(), n) })
 }
 
-// rotEvictedFrame writes until a new frame has left the leader's memory, and flips one of its bits on the disk.
+// rotEvictedFrame writes until a new frame has left the leader's memory, and flips one of its bits
+// on the disk.
 func (s *run) rotEvictedFrame(l *node) (flipped []place, damaged []byte) {
 	leadership, index := l.status.Vote, l.status.LastLog.Index+1
 	var frame codec.Frame

@@ -20,7 +20,8 @@ type client struct {
 	opening bool
 	id      session.ID // of its session, 0 for none
 	serials uint64     // used in it
-	// answered is the serial up to which it needs no more answers. open maps later serials to their commands.
+	// answered is the serial up to which it needs no more answers. open maps later serials to their
+	// commands.
 	answered uint64
 	open     []sessionCommand
 }
@@ -63,7 +64,8 @@ func (c *client) openSession() {
 	w.put(n, attempt{opener: c}, &p, func(_ pipeline.Result, err error) { c.opened(id, err) })
 }
 
-// opened handles the answer to the opening of a session. If the outcome is unknown, the session is left to be evicted.
+// opened handles the answer to the opening of a session. If the outcome is unknown, the session is
+// left to be evicted.
 func (c *client) opened(id session.ID, err error) {
 	c.opening = false
 	if err == nil {

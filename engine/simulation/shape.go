@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// Independent random streams of a seed. Each class of faults has two more (see [faults]), so that leaving one out
-// changes the others as little as possible.
+// Independent random streams of a seed. Each class of faults has two more (see [faults]), so that
+// leaving one out changes the others as little as possible.
 const (
 	streamShape uint64 = 1 + iota
 	streamNetwork
@@ -43,7 +43,8 @@ func exponential(r *rand.Rand, mean time.Duration) time.Duration {
 	return min(time.Duration(r.ExpFloat64()*float64(mean)), 20*mean)
 }
 
-// shape describes the cluster of a seed. Its limits and files are tiny, so that a short run reaches them all.
+// shape describes the cluster of a seed. Its limits and files are tiny, so that a short run reaches
+// them all.
 type shape struct {
 	mode          codec.VoteMode
 	membership    codec.Membership // initial
@@ -82,7 +83,8 @@ type shape struct {
 	compare                   pipeline.Comparison
 	tick                      time.Duration // the longest time between two entries; 0 if entries have no time
 
-	// unappliedBytes and forwardBytes are the limits of a node's queues. overloads says that the run ends with overload.
+	// unappliedBytes and forwardBytes are the limits of a node's queues. overloads says that the
+	// run ends with overload.
 	unappliedBytes, forwardBytes int
 	overloads                    bool
 }

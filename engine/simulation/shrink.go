@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// Shrink looks for a smaller run that still violates a guarantee: with fewer groups, then fewer classes of
-// faults, then fewer clients, then fewer events. It returns the options and result of the smallest one found, or those of the original run.
+// Shrink looks for a smaller run that still violates a guarantee: with fewer groups, then fewer
+// classes of faults, then fewer clients, then fewer events. It returns the options and result of
+// the smallest one found, or those of the original run.
 func Shrink(opts Options) (Options, Result) {
 	best, result := opts, Run(opts)
 	if result.Err == nil {

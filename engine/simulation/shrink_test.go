@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestShrinkFindsASmallerRun simulates a bug with a trace function that panics at the first power cut. Shrink must
-// leave out everything else.
+// TestShrinkFindsASmallerRun simulates a bug with a trace function that panics at the first power
+// cut. Shrink must leave out everything else.
 func TestShrinkFindsASmallerRun(t *testing.T) {
 	opts := Options{Trace: func(line string) {
 		if strings.Contains(line, "crashes, power true") {

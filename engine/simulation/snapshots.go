@@ -20,7 +20,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// Paths of a host's snapshots, and of those of its first group. With [ClassVolume], they are in snapshotVolume.
+// Paths of a host's snapshots, and of those of its first group. With [ClassVolume], they are in
+// snapshotVolume.
 const (
 	snapshotVolume = "snapshots"
 	snapshotFolder = "data/snapshot"
@@ -33,8 +34,8 @@ const snapshotsKept = 2
 // folder returns the path of a node's snapshots.
 func (k *snapshotFiles) folder() string { return path.Join(k.n.disk.snapshotDir, fmt.Sprint(k.n.s.id)) }
 
-// snapshotFiles are a node's snapshots. engine/internal/snapshots manages them; this type does the rest, and records
-// what is known of the files.
+// snapshotFiles are a node's snapshots. engine/internal/snapshots manages them; this type does the
+// rest, and records what is known of the files.
 type snapshotFiles struct {
 	*snapshots.Group
 	n            *node
@@ -52,8 +53,8 @@ type snapshotFiles struct {
 	healed  bool                 // the log has reported an entry that it can't read
 }
 
-// kept returns the last entry of the newest durable snapshot. The node need not store entries up to there, although it
-// acknowledged them. A witness has no state.
+// kept returns the last entry of the newest durable snapshot. The node need not store entries up to
+// there, although it acknowledged them. A witness has no state.
 func (n *node) kept() codec.Index {
 	if n.witness {
 		return n.out.Commit
@@ -106,8 +107,8 @@ func (n *node) keepsForMembers() bool {
 	return n.s.trial == nil && mix(n.s.seed, 0x6ee9+uint64(n.id))%3 == 0
 }
 
-// logRoom reports a nearly full disk, so that followers skip entries whenever the other rules allow it.
-// Only a leader has room, for the entries that it keeps for members.
+// logRoom reports a nearly full disk, so that followers skip entries whenever the other rules allow
+// it. Only a leader has room, for the entries that it keeps for members.
 func (n *node) logRoom() (bytes int64, known bool) {
 	if n.keepsForMembers() && n.status.Role == consensus.Leader {
 		return 1 << 30, true
@@ -115,8 +116,8 @@ func (n *node) logRoom() (bytes int64, known bool) {
 	return 0, true
 }
 
-// snapshotRates returns the rates for sending and writing snapshots. Each is the default in a third of the runs. A tested state machine is
-// not limited.
+// snapshotRates returns the rates for sending and writing snapshots. Each is the default in a third
+// of the runs. A tested state machine is not limited.
 func (s *run) snapshotRates() (send, write int) {
 	send = s.shape.sendRate
 	if s.trial != nil {
@@ -128,7 +129,8 @@ func (s *run) snapshotRates() (send, write int) {
 	return send, []int{-1, 0, 100 << 10}[mix(s.seed, 0x3417e)%3]
 }
 
-// begin forgets the work of the last life, and returns the surroundings of the next one's snapshots.
+// begin forgets the work of the last life, and returns the surroundings of the next one's
+// snapshots.
 func (k *snapshotFiles) begin() snapshots.Env {
 	n, life := k.n, k.n.life
 	k.rounds, k.tasks, k.greedy = nil, nil, false
@@ -146,7 +148,8 @@ func (k *snapshotFiles) begin() snapshots.Env {
 	}
 }
 
-// snapshotLimits returns what the groups share in this life of the host. A restore is a single step here, which can't wait for a slot.
+// snapshotLimits returns what the groups share in this life of the host. A restore is a single step
+// here, which can't wait for a slot.
 func (h *host) snapshotLimits(c *snapshots.Config) *snapshots.Limits {
 	if h.limits == nil {
 		now := func() time.Time { return time.Unix(0, int64(h.clock.local(h.s.now))) }
@@ -192,8 +195,8 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 	}
 }
 
-// replaces records that a node has a good snapshot, unless it was damaged before its event arrived, or a newer one, which may be the
-// damaged one, is pending.
+// replaces records that a node has a good snapshot, unless it was damaged before its event arrived,
+// or a newer one, which may be the damaged one, is pending.
 func (k *snapshotFiles) replaces(id codec.LogID) {
 	if newest, ok := k.Store().Newest(); !k.rotten[id] && (!ok || newest.Base.ID == id) {
 		k.n.snapshotDamaged = false
@@ -231,7 +234,8 @@ func (k *snapshotFiles) Wanted(q consensus.SnapshotSend) {
 	k.Group.Wanted(q)
 }
 
-// Round implements [replica.Snapshots]. Some nodes purge everything possible, regardless of their policy.
+// Round implements [replica.Snapshots]. Some nodes purge everything possible, regardless of their
+// policy.
 func (k *snapshotFiles) Round() {
 	k.drafts.hadLevel3 = k.drafts.hadLevel3 || k.n.level >= codec.Level3
 	k.Group.Round()
@@ -243,8 +247,9 @@ func (k *snapshotFiles) Round() {
 	}
 }
 
-// snapshotAndPurge takes a snapshot when a leadership with uncommitted entries ends, and purges the log when the next
-// leader is heard. The log then rewrites those entries while they are being truncated.
+// snapshotAndPurge takes a snapshot when a leadership with uncommitted entries ends, and purges the
+// log when the next leader is heard. The log then rewrites those entries while they are being
+// truncated.
 func (n *node) snapshotAndPurge(before *consensus.Status) {
 	switch tail := n.status.LastLog.Index > n.out.Commit; {
 	case !tail || !n.alive() || n.s.trial != nil || n.status.Role == consensus.Leader:
@@ -266,9 +271,11 @@ func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
 	if newest, ok := n.snaps.Store().Newest(); ok && have.IsZero() {
 		have = newest.Base.ID // it ends before the log begins
 	}
-	// A node can't start from a snapshot that its log has jumped past, so a full disk takes that one.
+	// A node can't start from a snapshot that its log has jumped past, so a full disk takes that
+	// one.
 	freed := n.snaps.durable < base.ID.Index && (n.s.faults.on[ClassFill] || n.s.faults.on[ClassNoSpace])
-	// An import that the node received but never installed is set aside if the log began without one.
+	// An import that the node received but never installed is set aside if the log began without
+	// one.
 	log := n.ghost.disk.entries
 	superseded := n.snaps.durable == 1 && base.ID.IsZero() && len(log) > 1 && log[0].id.Leader.IsZero()
 	if have.Index < n.snaps.durable && !n.snapshotDamaged && !freed && !superseded {
@@ -281,8 +288,8 @@ func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
 	}
 }
 
-// rotSnapshot flips a bit in a node's newest snapshot, if there is one. The node detects it when it loads the snapshot,
-// or when a peer that received it reports it.
+// rotSnapshot flips a bit in a node's newest snapshot, if there is one. The node detects it when it
+// loads the snapshot, or when a peer that received it reports it.
 func (n *node) rotSnapshot(r *rand.Rand) bool {
 	if n.witness {
 		return false
@@ -313,23 +320,25 @@ func (n *node) rotSnapshot(r *rand.Rand) bool {
 	return false
 }
 
-// rots records that a snapshot was damaged on purpose. A node that has part of it and gets the rest elsewhere has a
-// damaged one too.
+// rots records that a snapshot was damaged on purpose. A node that has part of it and gets the rest
+// elsewhere has a damaged one too.
 func (s *run) rots(id codec.LogID) {
 	for _, n := range s.nodes {
 		n.snaps.rotten[id] = true
 	}
 }
 
-// copyNewestSnapshot lets an operator copy another node's newest snapshot into the directory of a starting node, and
-// returns it, or zero. Often the node's log has the snapshot's last entry, without knowing that it is committed.
+// copyNewestSnapshot lets an operator copy another node's newest snapshot into the directory of a
+// starting node, and returns it, or zero. Often the node's log has the snapshot's last entry,
+// without knowing that it is committed.
 func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 	from := n.s.nodes[n.rng.IntN(len(n.s.nodes))]
 	if n.witness || n.fromEarlierCluster || from.fromEarlierCluster || from == n || !from.up || from.witness || n.s.faults.on[ClassReversion] || n.s.healing || n.snapshotDamaged || from.snapshotDamaged || st.Vote.IsZero() {
 		return snapshot.Info{}
 	}
 	info, ok := from.snaps.Store().Newest()
-	// An empty log takes any snapshot of a cluster's first entry for an import, which beginnings.go simulates.
+	// An empty log takes any snapshot of a cluster's first entry for an import, which beginnings.go
+	// simulates.
 	imported := n.s.check.isImport(info.Base.ID) || origin.BeforeElections(info.Base.ID)
 	if !ok || imported || info.Stateless || info.Base.ID.Index <= n.snaps.durable {
 		return snapshot.Info{}

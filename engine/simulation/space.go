@@ -20,14 +20,16 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Disks that another program fills for a while. Unlike with [ClassNoSpace], the free space is known then, and deleting files helps.
+// Disks that another program fills for a while. Unlike with [ClassNoSpace], the free space is known
+// then, and deleting files helps.
 
 // fill leaves a few kilobytes free at most, until some time.
 func (d *disk) fill(r *rand.Rand, until int64) {
 	d.filled, d.capacity = until, d.used()+int64(logUniform(r, 1, 16<<10))
 }
 
-// overfill may let the other program take more of a filled disk before a start, which would otherwise live on the log's reserve.
+// overfill may let the other program take more of a filled disk before a start, which would
+// otherwise live on the log's reserve.
 func (d *disk) overfill() {
 	if r := d.s.faults.rolls[ClassFill]; d.isFilled() && r.IntN(2) == 0 {
 		d.capacity = d.used() - int64(logUniform(r, 32<<10, 128<<10))
@@ -41,8 +43,9 @@ func (d *disk) used() (bytes int64) {
 	return bytes
 }
 
-// fill fills the disk of the given node, or often that of one with data that was set aside. Half of the time a snapshot is due
-// just then, and about as much is missing as files can give, so that only a purge may help.
+// fill fills the disk of the given node, or often that of one with data that was set aside. Half of
+// the time a snapshot is due just then, and about as much is missing as files can give, so that
+// only a purge may help.
 func (f *faults) fill(r *rand.Rand, n *node, until int64) {
 	if i := slices.IndexFunc(f.s.nodes, func(o *node) bool { return o.repaired && o.up }); i >= 0 && r.IntN(2) == 0 {
 		n = f.s.nodes[i]
@@ -148,8 +151,8 @@ func isSpare(name string) bool { return strings.HasPrefix(name, segmentFolder+"/
 func isDamagedData(name string) bool { return isSetAside(name) || path.Ext(name) == ".broken" }
 
 // damagedDataLeft returns a file that is kept only for inspection and could be deleted, or "". The
-// last file of a repair's folder may be the only record of that repair. It stays until there is room
-// for another record.
+// last file of a repair's folder may be the only record of that repair. It stays until there is
+// room for another record.
 func (d *disk) damagedDataLeft() string {
 	folder := func(name string) string { return setAsideFolder.FindString(name) }
 	files := map[string]int{}
@@ -162,7 +165,8 @@ func (d *disk) damagedDataLeft() string {
 
 var setAsideFolder = regexp.MustCompile(`^.*damaged-[^/]*`)
 
-// checkRemove checks that data which a repair has set aside goes only on a full disk, and after the spare files.
+// checkRemove checks that data which a repair has set aside goes only on a full disk, and after the
+// spare files.
 func (d *disk) checkRemove(name string) {
 	full := d.isFilled() || d.s.now < d.full
 	if d.givenUp != nil && full { // it may give way to the repair itself
@@ -182,8 +186,8 @@ func (d *disk) checkRemove(name string) {
 	}
 }
 
-// noteGivingWay counts the files that are reported as deleted for their space. It checks that a snapshot from which the node
-// could still start was the last to go.
+// noteGivingWay counts the files that are reported as deleted for their space. It checks that a
+// snapshot from which the node could still start was the last to go.
 func (d *disk) noteGivingWay(r slog.Record) {
 	if !strings.HasPrefix(r.Message, "disk is full, so") {
 		return
@@ -200,7 +204,8 @@ func (d *disk) noteGivingWay(r slog.Record) {
 	})
 }
 
-// isContinued reports whether the logs of all groups on a disk reach back to an index, since reports don't name the group.
+// isContinued reports whether the logs of all groups on a disk reach back to an index, since
+// reports don't name the group.
 func (d *disk) isContinued(id codec.LogID) bool {
 	i := slices.IndexFunc(d.s.hosts, func(h *host) bool { return h.disk == d })
 	return i >= 0 && !slices.ContainsFunc(d.s.hosts[i].members, func(n *node) bool {
@@ -208,8 +213,8 @@ func (d *disk) isContinued(id codec.LogID) bool {
 	})
 }
 
-// checkNothingLeft checks that a log or a start fails on a filled disk only after damaged data has given way. The storage does
-// not manage the files of a program's own log.
+// checkNothingLeft checks that a log or a start fails on a filled disk only after damaged data has
+// given way. The storage does not manage the files of a program's own log.
 func (h *host) checkNothingLeft(err error) {
 	if !errors.Is(err, errFilled{}) || !h.disk.isFilled() || h.ownLog || h.disk.cut != nil {
 		return
@@ -240,7 +245,8 @@ func (j diskJournal) WithAttrs([]slog.Attr) slog.Handler { return j }
 // WithGroup implements [slog.Handler].
 func (j diskJournal) WithGroup(string) slog.Handler { return j }
 
-// waiter implements [storage.Waiter] by suspending the job that needs space. Other work is a single step here, which can't wait.
+// waiter implements [storage.Waiter] by suspending the job that needs space. Other work is a single
+// step here, which can't wait.
 type waiter struct {
 	h    *host
 	job  *snapshotFiles // nil outside of a job

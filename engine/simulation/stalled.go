@@ -41,7 +41,8 @@ func (s *run) stallHealthyLeader() {
 	r := s.faults.rolls[ClassReset]
 	s.beginStall(l, voters, r)
 	others := func(id codec.NodeID) bool { return slices.Contains(voters, s.node(id)) }
-	// A witness may get an entry that only the leader could pass on, and then votes for nobody else.
+	// A witness may get an entry that only the leader could pass on, and then votes for nobody
+	// else.
 	hasWitness := slices.ContainsFunc(voters, func(n *node) bool { return isWitness(m, n.id) })
 	if r.IntN(2) == 0 && elects(m, others) && writes(m, others) && !hasWitness {
 		s.answers(s.now+answerTimeouts*2*int64(s.shape.timeout), func(n *node) bool { return n != l })

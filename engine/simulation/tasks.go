@@ -16,8 +16,9 @@ import (
 	"github.com/millrace/millrace/internal/errno"
 )
 
-// task is work beside a member's rounds, such as writing, verifying, sending or receiving a snapshot. Package engine
-// runs each in a goroutine. Here each step is an event with the latency of the node's disk.
+// task is work beside a member's rounds, such as writing, verifying, sending or receiving a
+// snapshot. Package engine runs each in a goroutine. Here each step is an event with the latency of
+// the node's disk.
 type task struct {
 	step func() (again time.Duration, over bool)
 	at   int64 // time of the next step; 0 for none
@@ -48,7 +49,8 @@ func (k *snapshotFiles) run(job func()) {
 	k.add(t)
 }
 
-// sleep implements [snapshots.Env].Sleep. A tested state machine writes its state in one step, since it may hold a lock meanwhile.
+// sleep implements [snapshots.Env].Sleep. A tested state machine writes its state in one step,
+// since it may hold a lock meanwhile.
 func (k *snapshotFiles) sleep(ctx context.Context, d time.Duration) error {
 	if k.n.s.trial != nil {
 		return nil
@@ -70,8 +72,8 @@ func (k *snapshotFiles) suspend(d time.Duration) bool {
 	return goesOn
 }
 
-// endJobs ends the coroutines of the jobs that a crash or the end of the run has left asleep. They clean up after themselves, which
-// a crashed process does not, so this waits until the run is over.
+// endJobs ends the coroutines of the jobs that a crash or the end of the run has left asleep. They
+// clean up after themselves, which a crashed process does not, so this waits until the run is over.
 func (s *run) endJobs() {
 	s.opts.Trace = nil
 	for _, t := range s.jobs {
@@ -145,13 +147,15 @@ func (k *snapshotFiles) noteDurable() {
 	}
 }
 
-// isOfOwnCluster is false for a snapshot that a node of an earlier cluster has sent. It is refused after it has been stored.
+// isOfOwnCluster is false for a snapshot that a node of an earlier cluster has sent. It is refused
+// after it has been stored.
 func (k *snapshotFiles) isOfOwnCluster(last codec.LogID) bool {
 	check := &k.n.s.check
 	return check.isImport(last) || k.n.fromEarlierCluster || check.historyWith(last, k.n) != nil
 }
 
-// cut makes a crash happen during the next step of a task, if there is one and no other cut is pending.
+// cut makes a crash happen during the next step of a task, if there is one and no other cut is
+// pending.
 func (k *snapshotFiles) cut(r *rand.Rand, power bool) {
 	d := k.n.disk
 	if len(k.tasks) == 0 || d.cut != nil || r.IntN(2) > 0 {
@@ -163,7 +167,8 @@ func (k *snapshotFiles) cut(r *rand.Rand, power bool) {
 
 func diskFault(err error) bool { return errno.Is(err, syscall.ENOSPC, syscall.EIO) }
 
-// journal receives a node's log messages. It adds them to the trace, and checks that errors have a cause.
+// journal receives a node's log messages. It adds them to the trace, and checks that errors have a
+// cause.
 type journal struct{ n *node }
 
 func (n *node) logger() *slog.Logger { return slog.New(journal{n}) }

@@ -17,13 +17,15 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Tested is a user's state machine, which package storagetest runs in a small cluster. Every node gives it the commands of the clients, and
-// must answer them as the others do.
+// Tested is a user's state machine, which package storagetest runs in a small cluster. Every node
+// gives it the commands of the clients, and must answer them as the others do.
 type Tested struct {
-	// New returns one in its first state. Old, unless nil, returns one of an earlier version; a node runs either until it starts again.
+	// New returns one in its first state. Old, unless nil, returns one of an earlier version; a
+	// node runs either until it starts again.
 	New, Old func() pipeline.StateMachine
-	// Storage, unless nil, replaces New and Old. It returns empty storage, in which a [pipeline.OnDisk] keeps its state when its node
-	// restarts. With StartEmpty, each life of a node gets new storage instead, and the node treats the state machine like one in memory.
+	// Storage, unless nil, replaces New and Old. It returns empty storage, in which a
+	// [pipeline.OnDisk] keeps its state when its node restarts. With StartEmpty, each life of a
+	// node gets new storage instead, and the node treats the state machine like one in memory.
 	Storage    func() Storage
 	StartEmpty bool
 	// NoOld lets all nodes run the new version. NoTicks keeps all ticks from the state machine.
@@ -32,15 +34,16 @@ type Tested struct {
 	Command func(r *rand.Rand) []byte
 	// Clock is told the virtual time before each call of the user's code.
 	Clock func(now time.Time)
-	// NoSnapshots lets nodes take no snapshots. WrittenAtOnce lets them write each before they apply another entry.
+	// NoSnapshots lets nodes take no snapshots. WrittenAtOnce lets them write each before they
+	// apply another entry.
 	NoSnapshots, WrittenAtOnce bool
 	// OneByOne gives Apply one entry at a time.
 	OneByOne bool
-	// Only, unless nil, has the numbers of the commands that reach the state machine. The others go through the log alone, so that all else
-	// happens as before.
+	// Only, unless nil, has the numbers of the commands that reach the state machine. The others go
+	// through the log alone, so that all else happens as before.
 	Only map[uint64]bool
-	// Before, unless nil, is the result of a successful run with the same options. This run gets the same commands, and must give the same
-	// answers although time.Now is later.
+	// Before, unless nil, is the result of a successful run with the same options. This run gets
+	// the same commands, and must give the same answers although time.Now is later.
 	Before *Result
 }
 
@@ -70,7 +73,8 @@ type reply struct {
 	text string
 }
 
-// subject is the tested state machine in one life of a node. It wraps the simulator's own, and a snapshot holds both.
+// subject is the tested state machine in one life of a node. It wraps the simulator's own, and a
+// snapshot holds both.
 type subject struct {
 	*machine
 	t      *trial
@@ -87,7 +91,8 @@ type subject struct {
 	keepsDisk bool         // its next life opens the same storage
 	synced    position     // what must be durable there
 	started   *startedSync // nil unless the node has yet to wait for it
-	// closed says that the user's code must not be called again: it was closed, has crashed, or has panicked and may still hold a lock.
+	// closed says that the user's code must not be called again: it was closed, has crashed, or has
+	// panicked and may still hold a lock.
 	closed  bool
 	crashed bool // its storage has lost power since Applied was last called
 }
@@ -375,7 +380,8 @@ func (t *trial) found(e *TestedError, steps int, what string, states ...*subject
 	t.s.failure = e
 }
 
-// onlyTested leaves out the faults that no state machine notices, and adapts the others to the pace of the cluster.
+// onlyTested leaves out the faults that no state machine notices, and adapts the others to the pace
+// of the cluster.
 func (f *faults) onlyTested() {
 	noticed := []Class{ClassLoss, ClassDelay, ClassPartition, ClassKill, ClassPowerCut, ClassAllDown, ClassStop, ClassOutage, ClassPause}
 	for c := range ClassEnd {
@@ -386,8 +392,9 @@ func (f *faults) onlyTested() {
 	}
 }
 
-// adapt makes the cluster small and calm, so that most events concern the state machine. The pace differs from seed to seed: in some of them,
-// what a state machine does after some seconds or minutes happens.
+// adapt makes the cluster small and calm, so that most events concern the state machine. The pace
+// differs from seed to seed: in some of them, what a state machine does after some seconds or
+// minutes happens.
 func (t *trial) adapt(h *shape) {
 	r := t.rng
 	h.membership = codec.NewMembership(h.mode, codec.Node{ID: 1, Address: addressOf(1, 0)}, codec.Node{ID: 2, Address: addressOf(2, 0)}, codec.Node{ID: 3, Address: addressOf(3, 0)})
@@ -433,8 +440,8 @@ func (t *trial) end() {
 	t.s.await("equal logs after a fresh write", func() bool { return t.s.settled() && !t.s.workload.pending() })
 }
 
-// command returns the next command: the one of the run before, or a new one. Only commands draw from rng once a run has begun, so that the rest
-// of a repeated run does not change.
+// command returns the next command: the one of the run before, or a new one. Only commands draw
+// from rng once a run has begun, so that the rest of a repeated run does not change.
 func (t *trial) command() []byte {
 	if t.Before != nil {
 		if next, ops := len(t.s.workload.ops), t.Before.trial.s.workload.ops; next < len(ops) {

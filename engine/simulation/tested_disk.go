@@ -234,8 +234,8 @@ func (x *subject) awaitSync() error {
 	return nil
 }
 
-// Restore implements [pipeline.Snapshotter]. The power often fails right afterwards, since the next Apply would hide a state that
-// was not stored.
+// Restore implements [pipeline.Snapshotter]. The power often fails right afterwards, since the next
+// Apply would hide a state that was not stored.
 func (x diskSubject) Restore(r io.Reader) error {
 	if n := x.n; n.rng.IntN(3) == 0 {
 		n.s.after(0, func() {

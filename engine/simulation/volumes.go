@@ -17,16 +17,17 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Starts with a log and snapshots that don't belong together. They run on copies of the volumes, in a node of their own that the
-// other checks don't know. The operator then mounts the right volumes.
+// Starts with a log and snapshots that don't belong together. They run on copies of the volumes, in
+// a node of their own that the other checks don't know. The operator then mounts the right volumes.
 
 // claimPrefix begins the name of the file that says to which log the snapshots belong.
 const claimPrefix = snapshotVolume + "/LOG-"
 
 var errConnects = errors.New("the node connects to its peers")
 
-// startWithWrongVolume kills a node and starts it with a wrong volume, and reports whether it did. Only a snapshot whose membership
-// contradicts the log can reveal that, and a claim is missing if the disk failed while it was written.
+// startWithWrongVolume kills a node and starts it with a wrong volume, and reports whether it did.
+// Only a snapshot whose membership contradicts the log can reveal that, and a claim is missing if
+// the disk failed while it was written.
 func (f *faults) startWithWrongVolume(r *rand.Rand, n *node) bool {
 	named, usable := n.namedInSnapshot(n.id)
 	if f.s.opts.OnDisk || !usable || named.Incarnation != n.incarnation {
@@ -54,8 +55,8 @@ func (f *faults) startWithWrongVolume(r *rand.Rand, n *node) bool {
 	return true
 }
 
-// namedInSnapshot returns a member as a running node's newest snapshot has it, or zero. usable is false unless that snapshot is
-// intact, on a volume of its own, and was taken by the cluster.
+// namedInSnapshot returns a member as a running node's newest snapshot has it, or zero. usable is
+// false unless that snapshot is intact, on a volume of its own, and was taken by the cluster.
 func (n *node) namedInSnapshot(id codec.NodeID) (named codec.Node, usable bool) {
 	if !n.up || n.witness || n.lost() || n.snapshotDamaged || n.disk.snapshotDir != snapshotVolume {
 		return named, false
@@ -82,8 +83,9 @@ func (n *node) writeOtherLog(mem *vfs.Mem, r *rand.Rand) error {
 	return errors.Join(err, log.Close())
 }
 
-// expectRefusal starts a node on two volumes. It checks that the start is refused, and leaves both as they were, except that it may
-// create an empty log where there was none, and set rotten snapshots aside.
+// expectRefusal starts a node on two volumes. It checks that the start is refused, and leaves both
+// as they were, except that it may create an empty log where there was none, and set rotten
+// snapshots aside.
 func (n *node) expectRefusal(r *rand.Rand, data, snapshots *vfs.Mem, rotten map[codec.LogID]bool, what string) {
 	h := &host{s: n.host.s, id: n.id, rng: r, disk: newDisk(n.host.s), clock: n.clock, stopping: true}
 	h.disk.mem, h.disk.busy = data, true // so that no event is scheduled for its log
@@ -135,7 +137,8 @@ func (n *node) attemptStray(cfg storage.Config) (err error) {
 	return err
 }
 
-// strayDriver takes the steps of a start without the checks of a [driver], until the node would connect.
+// strayDriver takes the steps of a start without the checks of a [driver], until the node would
+// connect.
 type strayDriver struct{ *driver }
 
 // Starting implements [lifecycle.Driver].

@@ -33,8 +33,8 @@ type op struct {
 	at      point  // where it was applied, zero if not yet
 	floor   point  // the last entry acknowledged to any client before it was proposed
 	again   uint64 // number of the entry that it repeats, plus 1; 0 for none
-	// tries is how often it may be proposed again while its outcome is unknown: as a new entry, or in a session as the
-	// same command.
+	// tries is how often it may be proposed again while its outcome is unknown: as a new entry, or
+	// in a session as the same command.
 	tries           int
 	session         *client // owner of its session; nil for none
 	in              session.ID
@@ -52,8 +52,8 @@ type attempt struct {
 	passed bool // to the member for forwarding; requests that it has not read when it ends are answered elsewhere
 }
 
-// workload is the clients and the record of every entry's outcome. All entries are different, so an applied entry
-// identifies its proposal.
+// workload is the clients and the record of every entry's outcome. All entries are different, so an
+// applied entry identifies its proposal.
 //
 // Owner: the run.
 type workload struct {
@@ -111,7 +111,8 @@ func (w *workload) later(c *client) {
 	})
 }
 
-// flood sends many proposals to a node. An isolated leader accepts them, and the next one truncates them.
+// flood sends many proposals to a node. An isolated leader accepts them, and the next one truncates
+// them.
 func (w *workload) flood(n *node, r *rand.Rand) {
 	at := time.Duration(0)
 	for range 1 + r.IntN(8) {
@@ -184,8 +185,8 @@ func (w *workload) submit(n *node, number uint64) {
 	w.put(n, attempt{op: number}, &p, func(r pipeline.Result, err error) { w.answered(n, number, r, err) })
 }
 
-// put passes a proposal to a node's intake. If the node does not lead, it often goes to its member to be forwarded
-// instead. done gets the answer, once.
+// put passes a proposal to a node's intake. If the node does not lead, it often goes to its member
+// to be forwarded instead. done gets the answer, once.
 func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipeline.Result, error)) {
 	if !n.up || n.fromEarlierCluster || len(n.outstanding) > 64 {
 		done(pipeline.Result{}, errRefused)
@@ -244,8 +245,8 @@ func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Durat
 	return err
 }
 
-// forward proposes through a node's leader. A client that has waited long enough leaves, like a call of package engine
-// whose context ends.
+// forward proposes through a node's leader. A client that has waited long enough leaves, like a
+// call of package engine whose context ends.
 func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func(pipeline.Result, error)) {
 	w.forwards++
 	if a.opener == nil {
@@ -312,7 +313,8 @@ func (w *workload) happened(n *node, number uint64, r pipeline.Result) {
 	w.readBehind(n)
 }
 
-// isAnswer reports whether data is what a state machine answers to the entry at an index, in a version that has run.
+// isAnswer reports whether data is what a state machine answers to the entry at an index, in a
+// version that has run.
 func (w *workload) isAnswer(data []byte, at codec.Index) bool {
 	if len(data) != 8 {
 		return false
@@ -339,8 +341,8 @@ func (w *workload) readBehind(leader *node) {
 	}
 }
 
-// outcomeUnknown tells a client that the outcome of its entry is unknown. It may propose it again as another entry;
-// only sessions prevent that both are applied.
+// outcomeUnknown tells a client that the outcome of its entry is unknown. It may propose it again
+// as another entry; only sessions prevent that both are applied.
 func (w *workload) outcomeUnknown(number uint64) {
 	o := &w.ops[number]
 	o.outcome = unknown
@@ -369,8 +371,8 @@ func (w *workload) lost(n *node) {
 	}
 }
 
-// applied checks an applied entry: a client proposed exactly that, was not told that it failed, and it is applied at
-// only one index.
+// applied checks an applied entry: a client proposed exactly that, was not told that it failed, and
+// it is applied at only one index.
 func (w *workload) applied(n *node, e *pipeline.Entry) {
 	if n.fromEarlierCluster {
 		return

@@ -140,7 +140,8 @@ func tryLog(t *testing.T, bug string, forgets bool, one logCase) string {
 	return problems
 }
 
-// TestBrokenLogs: a correct log passes every case, each broken one fails the expected case, and every case can fail.
+// TestBrokenLogs: a correct log passes every case, each broken one fails the expected case, and
+// every case can fail.
 func TestBrokenLogs(t *testing.T) {
 	cases := map[string]logCase{}
 	for _, group := range logGroups() {

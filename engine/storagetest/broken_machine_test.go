@@ -95,8 +95,8 @@ func tryMachine(t *testing.T, bug string, kind toyKind, g machineGroup, one mach
 	return attempt(t, func(t testing.TB) string { return c.runMachine(t, g.needs, one, new(string)) })
 }
 
-// TestBrokenMachines: a correct state machine passes every case that applies to it, each broken one fails the
-// expected case, and every case can fail.
+// TestBrokenMachines: a correct state machine passes every case that applies to it, each broken one
+// fails the expected case, and every case can fail.
 func TestBrokenMachines(t *testing.T) {
 	type placed struct {
 		group machineGroup

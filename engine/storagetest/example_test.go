@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// sum is a state machine that adds up bytes and answers with the sum so far. A program uses engine.StateMachine,
-// engine.Entry and so on, which are the same types.
+// sum is a state machine that adds up bytes and answers with the sum so far. A program uses
+// engine.StateMachine, engine.Entry and so on, which are the same types.
 type sum uint64
 
 func (s *sum) Apply(entries []pipeline.Entry, results []pipeline.Result) error {

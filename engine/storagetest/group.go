@@ -182,7 +182,8 @@ func (g *group) baseAt(i codec.Index) *codec.LogBase {
 	return &b
 }
 
-// purgeModel removes the entries up to the end of a frame from the model and returns the base to submit.
+// purgeModel removes the entries up to the end of a frame from the model and returns the base to
+// submit.
 func (g *group) purgeModel(to codec.Index) *codec.LogBase {
 	b := g.baseAt(to)
 	g.base = *b
@@ -192,8 +193,8 @@ func (g *group) purgeModel(to codec.Index) *codec.LogBase {
 	return b
 }
 
-// jumpModel replaces the model by a base and returns that. With an address, the base has a membership at the index
-// before it.
+// jumpModel replaces the model by a base and returns that. With an address, the base has a
+// membership at the index before it.
 func (g *group) jumpModel(to codec.LogID, address string) *codec.LogBase {
 	g.base = codec.LogBase{ID: to}
 	if address != "" {
@@ -205,8 +206,8 @@ func (g *group) jumpModel(to codec.LogID, address string) *codec.LogBase {
 	return &b
 }
 
-// submit submits a write with the next sequence number, which it returns. It then overwrites the LogWrite, as callers
-// may.
+// submit submits a write with the next sequence number, which it returns. It then overwrites the
+// LogWrite, as callers may.
 func (g *group) submit(w codec.LogWrite) uint64 {
 	g.seq++
 	return g.submitAs(g.seq, w)
@@ -341,7 +342,8 @@ func (g *group) read(i codec.Index) codec.Frame {
 	return f
 }
 
-// check compares the group's log with the model, frame by frame and entry by entry, and reads beyond its ends.
+// check compares the group's log with the model, frame by frame and entry by entry, and reads
+// beyond its ends.
 func (g *group) check() {
 	g.s.Helper()
 	for n, first := range g.starts {

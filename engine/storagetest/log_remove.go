@@ -4,7 +4,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// populatedGroup returns a log with entries, a base, memberships, a vote, a commit index, and a frame that was truncated.
+// populatedGroup returns a log with entries, a base, memberships, a vote, a commit index, and a
+// frame that was truncated.
 func (s *logRun) populatedGroup() *group {
 	g := s.group(1)
 	g.submit(codec.LogWrite{Frame: g.membership("a:1")})

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// goroutineTB is the [testing.TB] of one of several goroutines in a case. A failure ends the goroutine. The case reports it
-// when all goroutines have ended, because only the test's own goroutine may end the test.
+// goroutineTB is the [testing.TB] of one of several goroutines in a case. A failure ends the
+// goroutine. The case reports it when all goroutines have ended, because only the test's own
+// goroutine may end the test.
 type goroutineTB struct {
 	testing.TB
 	problems []string
@@ -50,7 +51,8 @@ func (s *logRun) concurrently(parts ...func(s *logRun)) {
 	}
 }
 
-// churn returns a function that writes, reads, truncates and purges, and compares the group with its model.
+// churn returns a function that writes, reads, truncates and purges, and compares the group with
+// its model.
 func (g *group) churn(rounds int) func(*logRun) {
 	return func(s *logRun) {
 		g.s = s
@@ -77,8 +79,8 @@ func (g *group) churn(rounds int) func(*logRun) {
 	}
 }
 
-// storePeers returns a function that stores peers, as connections do, and checks each time that all earlier ones are
-// there.
+// storePeers returns a function that stores peers, as connections do, and checks each time that all
+// earlier ones are there.
 func storePeers(first codec.NodeID, peers int, want map[codec.NodeID]codec.Incarnation) func(*logRun) {
 	return func(s *logRun) {
 		for i := range peers {
@@ -166,9 +168,9 @@ var togetherCases = []logCase{
 	}},
 }
 
-// readsDuring returns a function that requests frames and changes the log before the answers arrive. An answer must
-// be the old or the new frame, or an error. change reports whether frames that it didn't touch must be returned: a
-// truncation may cause an error for every read before it.
+// readsDuring returns a function that requests frames and changes the log before the answers
+// arrive. An answer must be the old or the new frame, or an error. change reports whether frames
+// that it didn't touch must be returned: a truncation may cause an error for every read before it.
 func (g *group) readsDuring(change func() (sure bool)) func(*logRun) {
 	return func(s *logRun) {
 		g.s = s

@@ -15,39 +15,41 @@ import (
 
 // MachinePlace is the storage of one state machine.
 type MachinePlace struct {
-	// Open creates an empty state machine. If a [pipeline.OnDisk] used this storage before, Open returns one with the
-	// state that it made durable. Required.
+	// Open creates an empty state machine. If a [pipeline.OnDisk] used this storage before, Open
+	// returns one with the state that it made durable. Required.
 	Open func() (pipeline.StateMachine, error)
-	// Close, if not nil, closes a state machine before the storage is opened again. If it is nil, [Simulate] closes
-	// a state machine that is an [io.Closer].
+	// Close, if not nil, closes a state machine before the storage is opened again. If it is nil,
+	// [Simulate] closes a state machine that is an [io.Closer].
 	Close func(m pipeline.StateMachine) error
-	// Crash, if not nil, simulates a power cut while an on-disk state machine is open. That one is neither used nor
-	// closed afterwards, so Crash or a cleanup function must release its goroutines and files.
+	// Crash, if not nil, simulates a power cut while an on-disk state machine is open. That one is
+	// neither used nor closed afterwards, so Crash or a cleanup function must release its
+	// goroutines and files.
 	Crash func()
-	// OpenOld, if not nil, is Open for an earlier version of the state machine. Only [Simulate] uses it, like
-	// [Simulation].Old. Open must be able to read what that version has stored, but not the other way round.
+	// OpenOld, if not nil, is Open for an earlier version of the state machine. Only [Simulate]
+	// uses it, like [Simulation].Old. Open must be able to read what that version has stored, but
+	// not the other way round.
 	OpenOld func() (pipeline.StateMachine, error)
 }
 
 // MachineConfig configures [StateMachine].
 type MachineConfig struct {
-	// New creates empty storage. It is called several times for each case, and registers its cleanup with t.
-	// Required.
+	// New creates empty storage. It is called several times for each case, and registers its
+	// cleanup with t. Required.
 	New func(t testing.TB) MachinePlace
-	// Command returns the data of command i, counted from 0. It must return the same data at each call, and each
-	// command must change the state. Required.
+	// Command returns the data of command i, counted from 0. It must return the same data at each
+	// call, and each command must change the state. Required.
 	Command func(i int) []byte
-	// State returns a description of the state: equal for equal states, and different for different ones. It is
-	// called on the goroutine that calls Apply. Required.
+	// State returns a description of the state: equal for equal states, and different for different
+	// ones. It is called on the goroutine that calls Apply. Required.
 	State func(m pipeline.StateMachine) (string, error)
 	// Patience is how long a method may take before the test fails with its name, and skips the
 	// remaining cases. Default [PatienceDefault].
 	Patience time.Duration
 }
 
-// StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the requirements. The
-// cases for a [pipeline.Snapshotter], a [pipeline.OnDisk], a [pipeline.BackgroundSyncer] and a [pipeline.Adopter] run if
-// it is one.
+// StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the
+// requirements. The cases for a [pipeline.Snapshotter], a [pipeline.OnDisk], a
+// [pipeline.BackgroundSyncer] and a [pipeline.Adopter] run if it is one.
 //
 // Entries have no Time here, and Tick is not called. [Simulate] tests state machines that use them.
 func StateMachine(t *testing.T, c MachineConfig) {
@@ -147,7 +149,8 @@ type machineRun struct {
 	blocked   *string // see [MachineConfig.runMachine]
 }
 
-// idOf returns the log id of command i. There are gaps, as between the entries of a real log, and leaders change.
+// idOf returns the log id of command i. There are gaps, as between the entries of a real log, and
+// leaders change.
 func idOf(i int) codec.LogID {
 	return codec.LogID{Leader: codec.LeaderID{Term: codec.Term(1 + i/10), Node: 1}, Index: codec.Index(i + i/4 + 1)}
 }
@@ -260,7 +263,8 @@ func (l *instance) close() {
 
 func (l *instance) state() string { l.s.Helper(); return l.s.stateOf(l.m) }
 
-// apply applies the next n commands in one call. Apply must not change the entries; afterwards they are overwritten.
+// apply applies the next n commands in one call. Apply must not change the entries; afterwards they
+// are overwritten.
 func (l *instance) apply(n int) {
 	l.s.Helper()
 	entries := l.s.entries(l.n, l.n+n)

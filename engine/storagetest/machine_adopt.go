@@ -16,7 +16,8 @@ type adopted struct {
 	at        codec.LogID
 }
 
-// id returns the log id of command i in this instance's log, which continues after an adopted state.
+// id returns the log id of command i in this instance's log, which continues after an adopted
+// state.
 func (l *instance) id(i int) codec.LogID {
 	switch {
 	case l.renumbered: // the gaps between the indexes differ too
@@ -82,8 +83,8 @@ func (l *instance) twin() *instance {
 	return twin
 }
 
-// numberOf returns how many commands the instance contains if Applied returns id. An id from before the last Adopt
-// means that this had no effect.
+// numberOf returns how many commands the instance contains if Applied returns id. An id from before
+// the last Adopt means that this had no effect.
 func (l *instance) numberOf(id codec.LogID) int {
 	l.s.Helper()
 	if l.adopted.n == 0 {
@@ -128,8 +129,8 @@ func (s *machineRun) foreignState(n int) []byte {
 	return s.written(l.capture())
 }
 
-// adoptionIDs are log ids for an adopted state: for a new log, which has no leader yet, and for entries of a running log.
-// Some are lower than those in the other log, some higher.
+// adoptionIDs are log ids for an adopted state: for a new log, which has no leader yet, and for
+// entries of a running log. Some are lower than those in the other log, some higher.
 var adoptionIDs = []codec.LogID{
 	{Index: 5}, {Index: 1 << 40},
 	{Leader: codec.LeaderID{Term: 1, Node: 9}, Index: 12}, {Leader: codec.LeaderID{Term: 1 << 40, Node: 9}, Index: 1 << 50},

@@ -89,8 +89,8 @@ func (w *brokenWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// startWriting starts to write a captured state on another goroutine, as a node does. The returned function waits for the
-// end.
+// startWriting starts to write a captured state on another goroutine, as a node does. The returned
+// function waits for the end.
 func (s *machineRun) startWriting(source pipeline.SnapshotSource) (written func() []byte) {
 	s.Helper()
 	var state bytes.Buffer

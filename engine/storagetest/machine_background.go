@@ -8,8 +8,8 @@ import (
 // waitName stands for the function that StartSync returns, in messages.
 const waitName = "the function from StartSync"
 
-// syncDuring starts a sync, and calls before. It then waits for the sync on another goroutine, while it calls during.
-// It returns how many commands the state machine has reported as durable.
+// syncDuring starts a sync, and calls before. It then waits for the sync on another goroutine,
+// while it calls during. It returns how many commands the state machine has reported as durable.
 func (l *instance) syncDuring(before, during func()) int {
 	l.s.Helper()
 	asked := l.n

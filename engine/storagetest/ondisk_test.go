@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// register keeps values by key in one file, together with the log id of the last applied entry. It writes a new file,
-// syncs it, renames it, and syncs the directory, which is fine for small states.
+// register keeps values by key in one file, together with the log id of the last applied entry. It
+// writes a new file, syncs it, renames it, and syncs the directory, which is fine for small states.
 type register struct {
 	fsys    vfs.FS
 	content registerContent

@@ -38,7 +38,8 @@ func (r *recorder) TempDir() string {
 	return dir
 }
 
-// attempt runs a case and returns its failures, including panics. skipped says why the case didn't apply.
+// attempt runs a case and returns its failures, including panics. skipped says why the case didn't
+// apply.
 func attempt(t *testing.T, run func(t testing.TB) string) (problems, skipped string) {
 	r := &recorder{TB: t}
 	func() {

@@ -18,45 +18,54 @@ import (
 type Simulation struct {
 	// New returns a state machine in its initial state. Either New or Storage is required.
 	New func() pipeline.StateMachine
-	// Command returns a random command. It may use time.Now, as the program that proposes it would. Required.
+	// Command returns a random command. It may use time.Now, as the program that proposes it would.
+	// Required.
 	Command func(r *rand.Rand) []byte
-	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either version, as during an
-	// upgrade, and load each other's snapshots. Command must return commands that both know.
+	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either
+	// version, as during an upgrade, and load each other's snapshots. Command must return commands
+	// that both know.
 	Old func() pipeline.StateMachine
 	// Runs is the number of simulated clusters. 0 means 1000, or 100 with -short.
 	Runs int
 	// Seed repeats the one run that a failed test has named. 0 means all runs.
 	Seed uint64
 
-	// Storage creates empty storage for one node, in place of New and Old; the function for [MachineConfig].New will do. A
-	// [pipeline.OnDisk] keeps its state there when its node restarts. If the place has a Crash function, nodes also lose power.
-	// The directories and cleanup functions of t last until the end of one run.
+	// Storage creates empty storage for one node, in place of New and Old; the function for
+	// [MachineConfig].New will do. A [pipeline.OnDisk] keeps its state there when its node
+	// restarts. If the place has a Crash function, nodes also lose power. The directories and
+	// cleanup functions of t last until the end of one run.
 	Storage func(t testing.TB) MachinePlace
-	// RealTime turns the virtual clock off. Set it if the state machine starts goroutines only after it was opened, or shares
-	// goroutines with other code. Simulate detects those that run once it is open.
+	// RealTime turns the virtual clock off. Set it if the state machine starts goroutines only
+	// after it was opened, or shares goroutines with other code. Simulate detects those that run
+	// once it is open.
 	RealTime bool
-	// Timeout is how long one call of the state machine may take before the test fails, in real time. 0 means a minute.
+	// Timeout is how long one call of the state machine may take before the test fails, in real
+	// time. 0 means a minute.
 	Timeout time.Duration
 }
 
-// Simulate tests a state machine in simulated clusters of three nodes, which run the code of real ones. They lose messages,
-// crash, start again, and take and load snapshots. Every node must give the same answers, and the same digests if the state
-// machine is a [pipeline.Digester]. If one does not, the test fails with the broken rule, and the shortest history found
-// that breaks it.
+// Simulate tests a state machine in simulated clusters of three nodes, which run the code of real
+// ones. They lose messages, crash, start again, and take and load snapshots. Every node must give
+// the same answers, and the same digests if the state machine is a [pipeline.Digester]. If one does
+// not, the test fails with the broken rule, and the shortest history found that breaks it.
 //
-// Time is virtual. Entries have a Time, as on nodes with engine.Config.EntryTime, and time.Now returns the cluster's time.
-// A run depends on its seed alone, if the functions in s do. A [pipeline.Ticker] gets a tick whenever no client writes for a while.
-// To find uses of time.Now in the state machine, every tenth run is repeated with the same commands and a later time.Now. The answers must not change.
+// Time is virtual. Entries have a Time, as on nodes with engine.Config.EntryTime, and time.Now
+// returns the cluster's time. A run depends on its seed alone, if the functions in s do. A
+// [pipeline.Ticker] gets a tick whenever no client writes for a while. To find uses of time.Now in
+// the state machine, every tenth run is repeated with the same commands and a later time.Now. The
+// answers must not change.
 //
-// Give a [pipeline.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied return, and the state after each
-// restart. With New, which must return it empty, it loses its state at a restart like one in memory, and only Sync is checked.
+// Give a [pipeline.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied
+// return, and the state after each restart. With New, which must return it empty, it loses its
+// state at a restart like one in memory, and only Sync is checked.
 //
-// A state machine that is an [io.Closer] is closed when its node stops, after its snapshots. One that runs goroutines, as most
-// databases do, must be closed that way or by [MachinePlace].Close. It sees the real time.Now, so that a use of the clock is found
-// only if it changes an answer at once. Entries still have the virtual Time. A database makes runs slow: set Runs to about 100.
+// A state machine that is an [io.Closer] is closed when its node stops, after its snapshots. One
+// that runs goroutines, as most databases do, must be closed that way or by [MachinePlace].Close.
+// It sees the real time.Now, so that a use of the clock is found only if it changes an answer at
+// once. Entries still have the virtual Time. A database makes runs slow: set Runs to about 100.
 //
-// Calls never overlap, so no method may wait until a snapshot is written or closed. If a call does not return,
-// the test fails with the stacks of the run's goroutines.
+// Calls never overlap, so no method may wait until a snapshot is written or closed. If a call does
+// not return, the test fails with the stacks of the run's goroutines.
 func Simulate(t *testing.T, s Simulation) {
 	t.Helper()
 	if problem := s.run(t); problem != "" {
@@ -140,7 +149,8 @@ const (
 	ruleApplied    = "Applied must return the whole ID of the last stored entry, or zero if the storage is new."
 )
 
-// parts are what a run can do without. If a failure needs one, the state machine breaks its rule; the first one counts.
+// parts are what a run can do without. If a failure needs one, the state machine breaks its rule;
+// the first one counts.
 var parts = []struct {
 	leaveOut func(*simulation.Tested)
 	rule     string
@@ -184,7 +194,8 @@ func (c *clusters) explain(seed uint64, err error) string {
 			rule = part.rule
 		}
 	}
-	// A tick that is not stored shows only when the stored state is read: at a restart, or for a snapshot.
+	// A tick that is not stored shows only when the stored state is read: at a restart, or for a
+	// snapshot.
 	readsStored := rule == ruleRestart || (rule == ruleRestore && found.Finding == simulation.FindingRestoredID)
 	if readsStored && needs(func(t *simulation.Tested) { t.NoTicks = true }) {
 		rule = ruleTickID
@@ -211,7 +222,8 @@ func (c *clusters) explain(seed uint64, err error) string {
 	return rule + "\n" + found.History
 }
 
-// repeats reports whether a run always fails in the same way. Time is virtual, so that a state machine that uses it does.
+// repeats reports whether a run always fails in the same way. Time is virtual, so that a state
+// machine that uses it does.
 func (c *clusters) repeats(seed uint64, found *simulation.TestedError) bool {
 	for range 10 {
 		if err := c.run(seed, c.tested); err == nil || err.Error() != found.Error() {

@@ -196,7 +196,8 @@ func TestSimulateFindsOnDisk(t *testing.T) {
 	}
 }
 
-// TestSimulateOnDiskPasses: a correct state machine passes with power cuts, without them, and during an upgrade.
+// TestSimulateOnDiskPasses: a correct state machine passes with power cuts, without them, and
+// during an upgrade.
 func TestSimulateOnDiskPasses(t *testing.T) {
 	Simulate(t, Simulation{Storage: meterStorage(""), Command: drawCustomer, Runs: testenv.Pick(40, 150)})
 	Simulate(t, Simulation{Command: drawCustomer, Runs: testenv.Pick(20, 50), Storage: func(t testing.TB) MachinePlace {
@@ -231,7 +232,8 @@ func TestSimulateOpensOldVersion(t *testing.T) {
 	}}, ruleVersions)
 }
 
-// TestSimulateOnDiskWithoutStorage: New may return an empty OnDisk state machine, whose Sync is still checked.
+// TestSimulateOnDiskWithoutStorage: New may return an empty OnDisk state machine, whose Sync is
+// still checked.
 func TestSimulateOnDiskWithoutStorage(t *testing.T) {
 	with := func(bug string) Simulation {
 		create := func() pipeline.StateMachine { return &meter{bug: bug, disk: &meterDisk{}} }
@@ -241,8 +243,8 @@ func TestSimulateOnDiskWithoutStorage(t *testing.T) {
 	wantProblem(t, with("Tick ignores its ID"), ruleTickID)
 }
 
-// database is a meter that works like an embedded database: it has a goroutine, takes channels from a pool that all instances
-// share, and can't be closed while a snapshot is open.
+// database is a meter that works like an embedded database: it has a goroutine, takes channels from
+// a pool that all instances share, and can't be closed while a snapshot is open.
 type database struct {
 	*meter
 	pool      *sync.Pool
@@ -318,8 +320,8 @@ func (s stuck) Apply([]pipeline.Entry, []pipeline.Result) error {
 	return errors.New("the test is over")
 }
 
-// TestSimulateReportsHang: package synctest does not notice a goroutine that waits for a mutex. On a slow machine the timeout may
-// pass before Apply is reached, so the test tries longer ones.
+// TestSimulateReportsHang: package synctest does not notice a goroutine that waits for a mutex. On
+// a slow machine the timeout may pass before Apply is reached, so the test tries longer ones.
 func TestSimulateReportsHang(t *testing.T) {
 	var mu sync.Mutex
 	mu.Lock()

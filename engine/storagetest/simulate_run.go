@@ -25,7 +25,8 @@ type clusters struct {
 	config   *Simulation
 	tested   simulation.Tested
 	realTime bool // runs don't use package synctest
-	// hung is the error of a run that did not end. No run follows it, since each would take as long.
+	// hung is the error of a run that did not end. No run follows it, since each would take as
+	// long.
 	hung atomic.Pointer[error]
 }
 
@@ -61,8 +62,9 @@ func (c *clusters) chooseTime() error {
 	})
 }
 
-// run runs one cluster. In virtual time it does so in a bubble, where sleeping sets the time of time.Now, and every tenth seed runs
-// again, with time.Now fixed at a day after the end of the first run. The answers must be the same.
+// run runs one cluster. In virtual time it does so in a bubble, where sleeping sets the time of
+// time.Now, and every tenth seed runs again, with time.Now fixed at a day after the end of the
+// first run. The answers must be the same.
 func (c *clusters) run(seed uint64, tested simulation.Tested) error {
 	return c.watch(func(w *watchedWork) (err error) {
 		if c.realTime {
@@ -109,7 +111,8 @@ type watchedWork struct {
 	calls atomic.Int64 // counts the calls of the user's code
 }
 
-// watch returns the error of work, or an error with its stacks once it has made no call for the timeout.
+// watch returns the error of work, or an error with its stacks once it has made no call for the
+// timeout.
 func (c *clusters) watch(work func(*watchedWork) error) error {
 	if err := c.hung.Load(); err != nil {
 		return *err
@@ -148,7 +151,8 @@ func (c *clusters) watch(work func(*watchedWork) error) error {
 const adviceOnHangs = "No method may wait until a snapshot is written or closed. A state machine with goroutines must implement io.Closer, " +
 	"and needs Simulation.RealTime if it starts them after it was opened."
 
-// blocked returns the error for a bubble in which all goroutines wait for ever. p is the panic of [synctest.Test].
+// blocked returns the error for a bubble in which all goroutines wait for ever. p is the panic of
+// [synctest.Test].
 func (w *watchedWork) blocked(p any) error {
 	var others []string
 	what := "left a goroutine behind"
@@ -175,8 +179,8 @@ func (w *watchedWork) stacks() (stacks []string) {
 	return stacks
 }
 
-// runScope is a test whose directories and cleanup functions last for one run. Otherwise the files and the crashed databases of
-// thousands of nodes would remain until the end of the test.
+// runScope is a test whose directories and cleanup functions last for one run. Otherwise the files
+// and the crashed databases of thousands of nodes would remain until the end of the test.
 //
 // Owner: the run's goroutine.
 type runScope struct {

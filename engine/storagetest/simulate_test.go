@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// tickets gives each customer a number, and calls the customers in order. It has one of the bugs in [TestSimulateFinds].
+// tickets gives each customer a number, and calls the customers in order. It has one of the bugs in
+// [TestSimulateFinds].
 type tickets struct {
 	bug string
 	// live is set in a captured state, and points to the state machine.
@@ -150,7 +151,8 @@ func TestSimulateFinds(t *testing.T) {
 	}
 }
 
-// TestSimulateFindsRareBug: a snapshot shares only an array with the state, which shows in one of hundreds of runs.
+// TestSimulateFindsRareBug: a snapshot shares only an array with the state, which shows in one of
+// hundreds of runs.
 func TestSimulateFindsRareBug(t *testing.T) {
 	if !testenv.Full() {
 		t.Skip("only with MILLRACE_FULL=1: hundreds of runs; TestSimulateFinds has a bug against the same rule")
@@ -195,7 +197,8 @@ func TestSimulateRepeats(t *testing.T) {
 	}
 }
 
-// lock is held for a minute. The method named by asks takes the time from the clock, and not from the entry.
+// lock is held for a minute. The method named by asks takes the time from the clock, and not from
+// the entry.
 type lock struct {
 	asks  string
 	Until time.Time
@@ -230,7 +233,8 @@ type lockSource struct{ lock }
 
 func (l *lock) Snapshot() (pipeline.SnapshotSource, error) { return &lockSource{*l}, nil }
 
-// WriteTo begins with spaces, whose number depends on the day. Restore ignores them, so that this is correct.
+// WriteTo begins with spaces, whose number depends on the day. Restore ignores them, so that this
+// is correct.
 func (s *lockSource) WriteTo(w io.Writer) (int64, error) {
 	b, err := json.Marshal(s.lock)
 	if err != nil {
@@ -249,7 +253,8 @@ func (l *lock) Restore(r io.Reader) error {
 	return json.Unmarshal(b, l)
 }
 
-// TestSimulateFindsClock: a deadline that is compared with time.Now is found, although all nodes apply an entry within milliseconds.
+// TestSimulateFindsClock: a deadline that is compared with time.Now is found, although all nodes
+// apply an entry within milliseconds.
 func TestSimulateFindsClock(t *testing.T) {
 	for _, method := range []string{"Tick", "Apply", "neither"} {
 		t.Run(method, func(t *testing.T) {

@@ -15,8 +15,8 @@ const PatienceDefault = 10 * time.Second
 type LogPlace struct {
 	// Open opens the log, for the first time and again after Close or Crash. Required.
 	Open func() (pipeline.Log, error)
-	// Crash, if not nil, simulates a power cut while the log is open: unreported writes may be lost. The open log is
-	// neither used nor closed afterwards; the next call is Open.
+	// Crash, if not nil, simulates a power cut while the log is open: unreported writes may be
+	// lost. The open log is neither used nor closed afterwards; the next call is Open.
 	Crash func()
 	// Fail, if not nil, makes all writes to the storage fail until Repair.
 	Fail func()
@@ -26,13 +26,15 @@ type LogPlace struct {
 
 // LogConfig configures [Log].
 type LogConfig struct {
-	// New creates empty storage. It is called for each case, and registers its cleanup with t. Required.
+	// New creates empty storage. It is called for each case, and registers its cleanup with t.
+	// Required.
 	New func(t testing.TB) LogPlace
-	// Forgets is set for a log that keeps nothing after Close, as in memory. Cases that reopen a log are skipped
-	// then, except for one that requires a new incarnation.
+	// Forgets is set for a log that keeps nothing after Close, as in memory. Cases that reopen a
+	// log are skipped then, except for one that requires a new incarnation.
 	Forgets bool
-	// Removes is set for a log whose groups can be closed, opened again and removed while it stays open. Its groups have a
-	// method Close() error, and obey [codec.LogWrite].Remove. The cases for this are skipped otherwise.
+	// Removes is set for a log whose groups can be closed, opened again and removed while it stays
+	// open. Its groups have a method Close() error, and obey [codec.LogWrite].Remove. The cases for
+	// this are skipped otherwise.
 	Removes bool
 	// Patience is how long a case waits for a report or an answer. Default [PatienceDefault].
 	Patience time.Duration
@@ -198,8 +200,8 @@ func (a answers[T]) put(v T) {
 	}
 }
 
-// next returns the next answer. After the timeout, an answer that has just arrived still counts, in case this
-// goroutine was delayed.
+// next returns the next answer. After the timeout, an answer that has just arrived still counts, in
+// case this goroutine was delayed.
 func (a answers[T]) next(s *logRun) (v T) {
 	s.Helper()
 	timer := time.NewTimer(s.config.Patience)

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// lockedLog makes a toyLog safe for concurrent use. Its bugs are locks held too briefly, not data races that the race
-// detector finds.
+// lockedLog makes a toyLog safe for concurrent use. Its bugs are locks held too briefly, not data
+// races that the race detector finds.
 type lockedLog struct {
 	mu sync.Mutex
 	*toyLog
@@ -38,8 +38,9 @@ func (l *lockedLog) RememberPeer(id codec.NodeID, incarnation codec.Incarnation,
 	l.toyLog.RememberPeer(id, incarnation, done)
 }
 
-// rest releases the lock and waits a while for another goroutine to take it. The first caller waits until there is a
-// second one, however late that is scheduled: a concurrency bug must occur once to be found.
+// rest releases the lock and waits a while for another goroutine to take it. The first caller waits
+// until there is a second one, however late that is scheduled: a concurrency bug must occur once to
+// be found.
 func (l *lockedLog) rest() {
 	l.calls++
 	began := time.Now()

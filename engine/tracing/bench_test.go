@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// BenchmarkPropose writes one entry at a time to a node without a disk or peers, which is where a cost would show most.
+// BenchmarkPropose writes one entry at a time to a node without a disk or peers, which is where a
+// cost would show most.
 func BenchmarkPropose(b *testing.B) {
 	observers := []func(string, engine.NodeID) engine.Observer{Observer(trace.NewTracerProvider())} // which has no exporter
 	for _, v := range []struct {

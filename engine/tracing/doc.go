@@ -5,7 +5,8 @@
 //	ctx, span := tracer.Start(ctx, "order")
 //	result, err := node.Propose(ctx, data)
 //
-// If the span in ctx is sampled, the call gets a child span, with one for each [engine.Stage] of the write:
+// If the span in ctx is sampled, the call gets a child span, with one for each [engine.Stage] of
+// the write:
 //
 //	order                |------------------------------------------------------------|
 //	  millrace.propose     |--------------------------------------------------------|
@@ -17,17 +18,21 @@
 //	    millrace.apply                                    |------------------|          until the state machine has applied it
 //	    millrace.answer                                                      |------|   until the caller runs again
 //
-// On a node that doesn't lead, [engine.Proposal].Forward sends the write to the leader. If that has this observer too, it continues the trace:
+// On a node that doesn't lead, [engine.Proposal].Forward sends the write to the leader. If that has
+// this observer too, it continues the trace:
 //
 //	millrace.propose       |------------------------------------------------------------|
 //	  millrace.forward      |----------------------------------------------------------|     to the leader and back
 //	    millrace.forwarded       |------------------------------------------------|          on the leader, with the stages above
 //
-// All calls that propose are traced like this, also those of sessions, where each attempt has its own span. For [engine.Raft.ProposeAsync], which has
-// no context, call [engine.Raft.ProposeAsyncContext]. The parts of a restored state are left out, since there may be thousands.
+// All calls that propose are traced like this, also those of sessions, where each attempt has its
+// own span. For [engine.Raft.ProposeAsync], which has no context, call
+// [engine.Raft.ProposeAsyncContext]. The parts of a restored state are left out, since there may be
+// thousands.
 //
-// A span may end after its parent: wal_sync or network if the quorum did not need that disk, and all of them if the caller's context ended first. A
-// stage that never ended, such as quorum without one, has no span.
+// A span may end after its parent: wal_sync or network if the quorum did not need that disk, and
+// all of them if the caller's context ended first. A stage that never ended, such as quorum without
+// one, has no span.
 //
 // # Attributes
 //
@@ -41,13 +46,15 @@
 //
 // # Costs
 //
-// Without this observer, a write costs one comparison more than it would without tracing. With it, calls without a sampled span cost a look at their
-// context, and no allocation. The program's sampler decides how many have one.
+// Without this observer, a write costs one comparison more than it would without tracing. With it,
+// calls without a sampled span cost a look at their context, and no allocation. The program's
+// sampler decides how many have one.
 //
 // # A module of its own
 //
-// Programs that embed the engine without this package have no OpenTelemetry among their modules, and keep the version that they use themselves. So
-// this folder has its own go.mod. With a clone of the repository:
+// Programs that embed the engine without this package have no OpenTelemetry among their modules,
+// and keep the version that they use themselves. So this folder has its own go.mod. With a clone of
+// the repository:
 //
 //	go mod edit -replace github.com/millrace/millrace=../millrace -replace github.com/millrace/millrace/engine/tracing=../millrace/engine/tracing
 //	go mod tidy

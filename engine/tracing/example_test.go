@@ -19,8 +19,8 @@ type sink struct{}
 
 func (sink) Apply([]engine.Entry, []engine.Result) error { return nil }
 
-// Trace a write. This exporter keeps the spans in memory; a program passes one that sends them, such as that of package otlptracehttp, and nothing
-// else changes.
+// Trace a write. This exporter keeps the spans in memory; a program passes one that sends them,
+// such as that of package otlptracehttp, and nothing else changes.
 func ExampleObserver() {
 	ctx := context.Background()
 	exporter := tracetest.NewInMemoryExporter()

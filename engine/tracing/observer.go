@@ -16,8 +16,9 @@ import (
 
 const scope = "github.com/millrace/millrace/engine/tracing"
 
-// Observer returns a function for [engine.Config].Observers that makes spans of sampled proposals. provider may be nil, for the one that the program
-// has registered globally. Its exporter must not hold up the node, whose own goroutines end some of the spans: with OpenTelemetry's SDK, use
+// Observer returns a function for [engine.Config].Observers that makes spans of sampled proposals.
+// provider may be nil, for the one that the program has registered globally. Its exporter must not
+// hold up the node, whose own goroutines end some of the spans: with OpenTelemetry's SDK, use
 // WithBatcher and not WithSyncer.
 func Observer(provider trace.TracerProvider) func(clusterID string, node engine.NodeID) engine.Observer {
 	if provider == nil {
@@ -45,7 +46,8 @@ type call struct {
 	span    trace.Span
 	forward trace.Span // nil unless the proposal is forwarded
 
-	// mu guards the fields below. A mutex, because the node's loop, its log and the caller end stages.
+	// mu guards the fields below. A mutex, because the node's loop, its log and the caller end
+	// stages.
 	mu     sync.Mutex
 	stages []engine.StageTime // they become spans when the call ends, to spare the loop that work
 	ended  bool

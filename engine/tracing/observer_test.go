@@ -46,7 +46,8 @@ func (r *recorder) OnEnd(s trace.ReadOnlySpan) {
 // state is what another tracing system has added to the caller's trace.
 var state, _ = api.ParseTraceState("vendor=x,tenant@other=y")
 
-// trace runs a call in a span and returns the spans of the node's that are in it, by name, once all those of want have ended.
+// trace runs a call in a span and returns the spans of the node's that are in it, by name, once all
+// those of want have ended.
 func (r *recorder) trace(t *testing.T, want []string, call func(context.Context) error) map[string]trace.ReadOnlySpan {
 	t.Helper()
 	r.Reset()
@@ -203,7 +204,8 @@ func wantOrder(t *testing.T, spans map[string]trace.ReadOnlySpan, stages ...stri
 	}
 }
 
-// TestSeveralNodes: a leader's peers have spans. The leader continues the trace of a follower's proposal.
+// TestSeveralNodes: a leader's peers have spans. The leader continues the trace of a follower's
+// proposal.
 func TestSeveralNodes(t *testing.T) {
 	r := newRecorder()
 	all := start(t, r, 2) // both are needed for a quorum
@@ -248,7 +250,8 @@ func TestSeveralNodes(t *testing.T) {
 	}
 }
 
-// TestEndedContext: if the caller leaves before the answer, the span ends with an unknown outcome, and later stages still get theirs.
+// TestEndedContext: if the caller leaves before the answer, the span ends with an unknown outcome,
+// and later stages still get theirs.
 func TestEndedContext(t *testing.T) {
 	r := newRecorder()
 	state := &gate{entered: make(chan struct{}), open: make(chan struct{})}
@@ -318,7 +321,8 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestOthersCostNothing: calls without a sampled span are not traced, and the look at their context allocates nothing.
+// TestOthersCostNothing: calls without a sampled span are not traced, and the look at their context
+// allocates nothing.
 func TestOthersCostNothing(t *testing.T) {
 	r := newRecorder()
 	follow := Observer(r.provider)("traced", 1).Trace

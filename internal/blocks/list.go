@@ -2,15 +2,17 @@ package blocks
 
 const size = 1024
 
-// plainBlocks is the number of full blocks before the last one that are not packed, because most lookups go there.
+// plainBlocks is the number of full blocks before the last one that are not packed, because most
+// lookups go there.
 const plainBlocks = 2
 
-// List grows at its end and shrinks at both ends. It never copies its elements, so that no append pays for doubling a
-// long list; only the first block grows like a slice, to keep short lists small. Elements without pointers are
-// compressed when they are no longer near the end: fields that increase by about the same amount each time then need
-// almost no memory. The zero List is empty.
+// List grows at its end and shrinks at both ends. It never copies its elements, so that no append
+// pays for doubling a long list; only the first block grows like a slice, to keep short lists
+// small. Elements without pointers are compressed when they are no longer near the end: fields that
+// increase by about the same amount each time then need almost no memory. The zero List is empty.
 //
-// A List is not safe for concurrent use, not even for reading, because reads change its cache of unpacked blocks.
+// A List is not safe for concurrent use, not even for reading, because reads change its cache of
+// unpacked blocks.
 type List[T any] struct {
 	blocks []block[T] // Invariant: all but the last are full; the last one is not packed
 	skip   int        // removed elements at the start of the first block; less than size
@@ -42,7 +44,8 @@ type thawed[T any] struct {
 // Len returns the number of elements.
 func (l *List[T]) Len() int { return l.n }
 
-// At returns the element at a position. It must not be changed (see Set), and is valid until the next Push.
+// At returns the element at a position. It must not be changed (see Set), and is valid until the
+// next Push.
 func (l *List[T]) At(i int) *T {
 	i += l.skip
 	if b := &l.blocks[i/size]; b.plain != nil {
@@ -148,9 +151,9 @@ func (l *List[T]) Cut(n int) {
 	}
 }
 
-// FindLast returns the position of the last element for which is returns true, or -1. is must be true for all
-// elements up to some position and false after it. FindLast searches near the end first, then by binary search. It
-// unpacks at most one block.
+// FindLast returns the position of the last element for which is returns true, or -1. is must be
+// true for all elements up to some position and false after it. FindLast searches near the end
+// first, then by binary search. It unpacks at most one block.
 func (l *List[T]) FindLast(is func(*T) bool) int {
 	if l.n == 0 {
 		return -1
@@ -160,7 +163,8 @@ func (l *List[T]) FindLast(is func(*T) bool) int {
 	return lastThat(from, to, func(i int) bool { return is(l.At(i)) })
 }
 
-// lastThat returns the last number in [from, to) for which is returns true, or -1. It searches near the end first.
+// lastThat returns the last number in [from, to) for which is returns true, or -1. It searches near
+// the end first.
 func lastThat(from, to int, is func(int) bool) int {
 	lo, hi := from-1, to // is(lo) is true, is(hi) is false
 	for step := 1; step <= to-from; step *= 2 {

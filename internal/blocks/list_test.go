@@ -44,8 +44,8 @@ func TestListIsASlice(t *testing.T) {
 	}
 }
 
-// TestListAcrossBlocks: every element is found across blocks, after cuts at and around their bounds, and no empty
-// block is left.
+// TestListAcrossBlocks: every element is found across blocks, after cuts at and around their
+// bounds, and no empty block is left.
 func TestListAcrossBlocks(t *testing.T) {
 	var l List[int]
 	for _, cut := range []int{3 * size, 2*size + 1, 2 * size, 2*size - 1, 1, 0} {

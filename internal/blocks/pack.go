@@ -44,15 +44,15 @@ func plainBytes(t reflect.Type) bool {
 	}
 }
 
-// words returns the elements as words. Their layout doesn't matter, because they are only read back into the same
-// type in this process.
+// words returns the elements as words. Their layout doesn't matter, because they are only read back
+// into the same type in this process.
 func words[T any](b []T) []uint32 {
 	return unsafe.Slice((*uint32)(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b))*unsafe.Sizeof(b[0])/4)
 }
 
-// A packed element begins with two bits for each word, rounded up to whole bytes. They give the number of bytes that
-// follow for the word, which encode how its difference to the previous element has changed: 0 if it hasn't, else 1, 2
-// or 4.
+// A packed element begins with two bits for each word, rounded up to whole bytes. They give the
+// number of bytes that follow for the word, which encode how its difference to the previous element
+// has changed: 0 if it hasn't, else 1, 2 or 4.
 var wordBytes = [4]int{0, 1, 2, 4}
 
 // kindOf maps the number of significant bits to an index into wordBytes.

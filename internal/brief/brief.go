@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Limits in bytes. A value is cut at its end, a text in the middle, because its reason is often at the end.
+// Limits in bytes. A value is cut at its end, a text in the middle, because its reason is often at
+// the end.
 const (
 	valueMax = 100
 	pathMax  = 250
@@ -23,7 +24,8 @@ func Quote(text string) string {
 	return fmt.Sprintf("%q... (%d bytes)", head(text, valueMax), len(text))
 }
 
-// Path returns a path in quotes. Above 250 bytes it omits the middle, so that the file's name remains.
+// Path returns a path in quotes. Above 250 bytes it omits the middle, so that the file's name
+// remains.
 func Path(path string) string {
 	if len(path) <= pathMax {
 		return strconv.Quote(path)
@@ -31,7 +33,8 @@ func Path(path string) string {
 	return fmt.Sprintf("%q...%q (%d bytes)", head(path, pathMax/2), tail(path, pathMax/2), len(path))
 }
 
-// Value returns the %v form of a value if that is a printable line of at most 100 bytes, else the same as [Quote].
+// Value returns the %v form of a value if that is a printable line of at most 100 bytes, else the
+// same as [Quote].
 func Value(v any) string {
 	text, ok := v.(string)
 	if !ok {
@@ -52,7 +55,8 @@ func Line(text string) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-// Text returns a text with control codes escaped. Above 1000 bytes it returns the beginning and the end.
+// Text returns a text with control codes escaped. Above 1000 bytes it returns the beginning and the
+// end.
 func Text(text string) string {
 	if len(text) > textMax {
 		text = head(text, textMax/2) + "..." + tail(text, textMax/2)
@@ -71,8 +75,8 @@ func Text(text string) string {
 	return b.String()
 }
 
-// Error returns err with its text as changed by [Text], still wrapping err. If the text doesn't change, it returns
-// err itself.
+// Error returns err with its text as changed by [Text], still wrapping err. If the text doesn't
+// change, it returns err itself.
 func Error(err error) error {
 	if err == nil {
 		return nil

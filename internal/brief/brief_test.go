@@ -40,7 +40,8 @@ func TestValue(t *testing.T) {
 	}
 }
 
-// TestErrorThatRepeatsAName: the shortened error keeps its reason and works with errors.Is and errors.As.
+// TestErrorThatRepeatsAName: the shortened error keeps its reason and works with errors.Is and
+// errors.As.
 func TestErrorThatRepeatsAName(t *testing.T) {
 	_, err := os.Stat(t.TempDir() + "/" + strings.Repeat("a", 1<<20))
 	got := Error(err)

@@ -1,5 +1,5 @@
-// Package brief formats input from users and peers for errors, logs and metrics: without control codes, and shortened
-// so that it can still be recognized.
+// Package brief formats input from users and peers for errors, logs and metrics: without control
+// codes, and shortened so that it can still be recognized.
 //
 //	brief.Quote(name)  "orders", or "aaaa"... (104857600 bytes)
 //	brief.Value(v)     the %v form, in quotes if it is empty, long or unprintable

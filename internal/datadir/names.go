@@ -13,8 +13,9 @@ const (
 	// UnfinishedIdentity is the name of the identity until an import or a recovery is complete.
 	UnfinishedIdentity = "IDENTITY.unfinished"
 
-	// GroupsListed is an empty file in the [LogFolder]. It says that the GROUP files name all groups
-	// of the log. Every version deletes it when it opens the log, the released ones for its ending.
+	// GroupsListed is an empty file in the [LogFolder]. It says that the GROUP files name all
+	// groups of the log. Every version deletes it when it opens the log, the released ones for its
+	// ending.
 	GroupsListed = "groups-listed.TEMP"
 )
 
@@ -60,8 +61,8 @@ func IsLogFile(name string) bool {
 	return IsSegment(name) || IsLogTemp(name) || name == GroupsListed || tornWrite.MatchString(name)
 }
 
-// IsGroupFolder reports whether a folder among the snapshots is named like that of a group. The name
-// alone proves nothing, since a date such as 20250131 is a valid group.
+// IsGroupFolder reports whether a folder among the snapshots is named like that of a group. The
+// name alone proves nothing, since a date such as 20250131 is a valid group.
 func IsGroupFolder(name string) bool { return groupFolder.MatchString(name) }
 
 // IsSnapshot reports whether a file in a group's folder is a snapshot: complete, damaged, or
@@ -71,8 +72,8 @@ func IsSnapshot(name string) bool { return snapshotFile.MatchString(name) }
 // IsSnapshotFile reports whether the node has written a file in a group's folder.
 func IsSnapshotFile(name string) bool { return IsSnapshot(name) || snapshotTemp.MatchString(name) }
 
-// ClaimPrefix and the incarnation of a log are the name of an empty file in a separate directory for
-// snapshots. It says that the snapshots belong to that log.
+// ClaimPrefix and the incarnation of a log are the name of an empty file in a separate directory
+// for snapshots. It says that the snapshots belong to that log.
 const ClaimPrefix = "LOG-"
 
 // IsClaim reports whether a file has such a name.

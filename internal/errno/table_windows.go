@@ -13,7 +13,8 @@ import (
 var native = map[syscall.Errno][]syscall.Errno{
 	syscall.ENOSPC: {windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_RESOURCES_EXHAUSTED},
 	syscall.EDQUOT: {windows.ERROR_DISK_QUOTA_EXCEEDED},
-	// The log takes EIO for damage, so codes for a disk that is only absent or busy don't belong here.
+	// The log takes EIO for damage, so codes for a disk that is only absent or busy don't belong
+	// here.
 	syscall.EIO: {
 		windows.ERROR_CRC, windows.ERROR_SECTOR_NOT_FOUND, windows.ERROR_READ_FAULT, windows.ERROR_WRITE_FAULT,
 		windows.ERROR_IO_DEVICE, windows.ERROR_DATA_CHECKSUM_ERROR, windows.ERROR_FILE_CORRUPT, windows.ERROR_DISK_CORRUPT,
@@ -27,7 +28,8 @@ var native = map[syscall.Errno][]syscall.Errno{
 	syscall.ENOBUFS: {windows.WSAENOBUFS},
 	syscall.ENOMEM:  {windows.ERROR_NOT_ENOUGH_MEMORY, windows.ERROR_OUTOFMEMORY, windows.ERROR_NO_SYSTEM_RESOURCES},
 
-	// Listening fails with WSAEACCES on a port that is reserved, or that another program holds exclusively.
+	// Listening fails with WSAEACCES on a port that is reserved, or that another program holds
+	// exclusively.
 	syscall.EACCES:        {windows.WSAEACCES},
 	syscall.EADDRINUSE:    {windows.WSAEADDRINUSE},
 	syscall.EADDRNOTAVAIL: {windows.WSAEADDRNOTAVAIL},

@@ -11,7 +11,8 @@ import (
 // endMax is how long goroutines may take to end after the last test.
 const endMax = 20 * time.Second
 
-// VerifyTestMain runs all tests like goleak.VerifyTestMain, with the same options, after [testenv.Prepare].
+// VerifyTestMain runs all tests like goleak.VerifyTestMain, with the same options, after
+// [testenv.Prepare].
 func VerifyTestMain(m goleak.TestingM, options ...goleak.Option) {
 	testenv.Prepare()
 	goleak.VerifyTestMain(patient{m, options}, options...)

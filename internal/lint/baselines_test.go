@@ -44,8 +44,8 @@ func TestBenchmarksOfBaselinesExist(t *testing.T) {
 	}
 }
 
-// TestBaselinesAreComparable: benchstat only compares results with the same "key: value" lines. So a baseline may
-// have only those that go test prints.
+// TestBaselinesAreComparable: benchstat only compares results with the same "key: value" lines. So
+// a baseline may have only those that go test prints.
 func TestBaselinesAreComparable(t *testing.T) {
 	files, err := fs.Glob(root, "profiles/baselines/*/micro.txt")
 	if err != nil || len(files) == 0 {

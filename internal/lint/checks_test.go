@@ -50,7 +50,8 @@ func narrower(a, b string) bool {
 	return b == "" || (strings.HasSuffix(b, "/...") && len(a) > len(b))
 }
 
-// checkImports: imports only go down, also in tests, so that each package can be understood with those below it.
+// checkImports: imports only go down, also in tests, so that each package can be understood with
+// those below it.
 func checkImports(t *tree, allowed map[string][]string) []string {
 	var problems []string
 	for _, s := range t.files {
@@ -268,8 +269,9 @@ func isCall(f *ast.File, n ast.Node, importPath string, names ...string) bool {
 	return ok && p == importPath && slices.Contains(names, name)
 }
 
-// sleepsInSelect reports whether a select only waits: it has a timer after which nothing happens, and otherwise only
-// a Done channel. A select that waits for an event, or fails after the time, is a timeout.
+// sleepsInSelect reports whether a select only waits: it has a timer after which nothing happens,
+// and otherwise only a Done channel. A select that waits for an event, or fails after the time, is
+// a timeout.
 func sleepsInSelect(f *ast.File, s *ast.SelectStmt) bool {
 	sleeps := false
 	for _, c := range s.Body.List {
@@ -396,8 +398,8 @@ func leftmost(f *ast.File, e ast.Expr) string {
 // mayFail lists the methods whose error may mean that data isn't durable.
 var mayFail = []string{"Write", "WriteAt", "Writev", "WriteString", "Sync", "SyncDir", "Datasync", "Fdatasync", "Close", "Rename", "Remove", "Truncate"}
 
-// checkIgnoredErrors: folder ignores no error of these methods, not even in defer. allowed lists exceptions as "path:
-// call", with the reason.
+// checkIgnoredErrors: folder ignores no error of these methods, not even in defer. allowed lists
+// exceptions as "path: call", with the reason.
 func checkIgnoredErrors(t *tree, folder string, allowed map[string]string) []string {
 	var problems []string
 	used := map[string]bool{}

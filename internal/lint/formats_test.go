@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// formats lists the constants with the versions of each format in codec/FORMATS.md, ending with the newest one, which is
-// written. Each new version gets a new constant.
+// formats lists the constants with the versions of each format in codec/FORMATS.md, ending with the
+// newest one, which is written. Each new version gets a new constant.
 var formats = map[string][]string{
 	"data directory":            {"wal/identity.go: formatVersion"},
 	"joining node":              {"engine/internal/join/state.go: fileVersion"},
@@ -39,11 +39,12 @@ var formats = map[string][]string{
 // pebbleStateMagic names the one version that is not a number of its own, but the end of a string.
 const pebbleStateMagic = "examples/events/pebblestate/format.go: magic"
 
-// severalWritten lists the formats of which each version is still written, the newest one only if its content needs it.
+// severalWritten lists the formats of which each version is still written, the newest one only if
+// its content needs it.
 var severalWritten = []string{"snapshot chunk", "membership", "low-water mark of the log", "join request", "forwarded proposal", "forwarded batch"}
 
-// passing lists the versions of formats that exist only during a run of the suite, whose processes are all of the
-// same build.
+// passing lists the versions of formats that exist only during a run of the suite, whose processes
+// are all of the same build.
 var passing = []string{
 	"cluster_benchmark/member/machine.go: stateVersion",
 	"cluster_benchmark/member/message.go: protocolVersion",
@@ -88,7 +89,8 @@ func TestTableOfFormats(t *testing.T) {
 	}
 }
 
-// versionConstants returns the values of all constants whose name ends like a version, by "path: Name".
+// versionConstants returns the values of all constants whose name ends like a version, by "path:
+// Name".
 func versionConstants(h *tree) map[string]string {
 	name := regexp.MustCompile(`([vV]ersion|[sS]chema)[0-9]*$`)
 	versions := map[string]string{}

@@ -27,8 +27,9 @@ func constant(e ast.Expr) (text string, ok bool) {
 	return "", false
 }
 
-// errorMessages returns the constant messages that a function logs at level error: those in the calls, and those that are assigned to a
-// variable which such a call logs, or assigned or returned together with the level.
+// errorMessages returns the constant messages that a function logs at level error: those in the
+// calls, and those that are assigned to a variable which such a call logs, or assigned or returned
+// together with the level.
 func errorMessages(f *ast.FuncDecl) (messages []string) {
 	add := func(e ast.Expr) {
 		if text, ok := constant(e); ok {
@@ -79,7 +80,8 @@ func errorMessages(f *ast.FuncDecl) (messages []string) {
 // listedMessages finds a row of the table of messages.
 var listedMessages = regexp.MustCompile("(?m)^\\| `(.+?)` \\|")
 
-// checkErrorMessages: the page has a row for each constant message that the folders log at level error, and for no other.
+// checkErrorMessages: the page has a row for each constant message that the folders log at level
+// error, and for no other.
 func checkErrorMessages(t *tree, page string, folders ...string) []string {
 	var problems []string
 	listed, used := map[string]bool{}, map[string]bool{}

@@ -13,8 +13,8 @@ import (
 // keysBehind is the number of arguments before the keys and values in calls that log.
 var keysBehind = map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1, "logCall": 2, "Log": 3, "report": 3}
 
-// loggedKeys returns the log keys in a syntax node: in a call that logs, in a []any, or in values appended to a
-// variable named args.
+// loggedKeys returns the log keys in a syntax node: in a call that logs, in a []any, or in values
+// appended to a variable named args.
 func loggedKeys(n ast.Node) (keys []string) {
 	var pairs []ast.Expr
 	switch n := n.(type) {
@@ -50,8 +50,8 @@ func loggedKeys(n ast.Node) (keys []string) {
 // listedKeys finds a row of the table of keys.
 var listedKeys = regexp.MustCompile("(?m)^\\| (`.+?`) \\|")
 
-// checkLogKeys: the folders log with exactly the keys listed on the page, so that the same thing has the same key
-// everywhere.
+// checkLogKeys: the folders log with exactly the keys listed on the page, so that the same thing
+// has the same key everywhere.
 func checkLogKeys(t *tree, page string, folders ...string) []string {
 	var problems []string
 	known, used := map[string]bool{}, map[string]bool{}

@@ -18,7 +18,8 @@ var belowEngine = []string{"codec", "internal/...", "netio/...", "pipeline/...",
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
 
 // mayImport says which packages of this module each subtree may import, in tests too. "x/..." means
-// x and everything below it. The narrowest match counts. All tests may also import internal/testenv.
+// x and everything below it. The narrowest match counts. All tests may also import
+// internal/testenv.
 var mayImport = map[string][]string{
 	".": {},
 
@@ -66,7 +67,8 @@ var mayImport = map[string][]string{
 	"examples/ledger/...":         withLowerLayers("engine", "engine/admin", "engine/metrics", "engine/storagetest", "examples/ledger/..."),
 	"examples/ledger/bench":       {"cluster_benchmark/workload", "engine", "examples/ledger/accounts"},
 
-	// The benchmark suite. Programs import only its package workload, which must add no dependencies.
+	// The benchmark suite. Programs import only its package workload, which must add no
+	// dependencies.
 	"cluster_benchmark/workload":         {"cluster_benchmark/own", "pipeline"},
 	"cluster_benchmark/own":              {"internal/brief", "pipeline"},
 	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),

@@ -38,8 +38,8 @@ type tree struct {
 	importer *moduleImporter // made by the first call of typeOf
 }
 
-// loadTree parses all Go files of fsys. Like the Go tool, it skips testdata and folders that begin with a dot or
-// underscore.
+// loadTree parses all Go files of fsys. Like the Go tool, it skips testdata and folders that begin
+// with a dot or underscore.
 func loadTree(fsys fs.FS) (*tree, error) {
 	t := &tree{fset: token.NewFileSet()}
 	err := fs.WalkDir(fsys, ".", func(p string, d fs.DirEntry, err error) error {

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Plain returns a logger that writes to l, with durations and values that have a String method as text. It omits
-// empty values: a nil error, node 0, and a zero log id or vote. If l is nil, the logger writes nothing.
+// Plain returns a logger that writes to l, with durations and values that have a String method as
+// text. It omits empty values: a nil error, node 0, and a zero log id or vote. If l is nil, the
+// logger writes nothing.
 func Plain(l *slog.Logger) *slog.Logger {
 	if l == nil {
 		return slog.New(slog.DiscardHandler)

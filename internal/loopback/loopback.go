@@ -25,8 +25,8 @@ var (
 
 // Free returns an address with a free port. Where the machine has many loopback addresses, as Linux
 // normally does, only this process uses the host. Free repeats an address only after thousands of
-// others. It never returns a port that the system gives to outgoing connections, since nodes dial from the
-// host they listen on.
+// others. It never returns a port that the system gives to outgoing connections, since nodes dial
+// from the host they listen on.
 func Free() (string, error) {
 	mu.Lock()
 	defer mu.Unlock()

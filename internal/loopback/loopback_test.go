@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestFreeNeverRepeats: an address that was given away is not listened on yet, and must not be given to anybody else.
+// TestFreeNeverRepeats: an address that was given away is not listened on yet, and must not be
+// given to anybody else.
 func TestFreeNeverRepeats(t *testing.T) {
 	given := map[string]bool{}
 	for range 300 {

@@ -12,14 +12,15 @@ const (
 	blockSize  = 100
 )
 
-// A process has a block while it listens on its first port, since other processes look for ports at the same time.
+// A process has a block while it listens on its first port, since other processes look for ports at
+// the same time.
 var (
 	blocks []net.Listener
 	next   int // port in the newest block
 )
 
-// Ports returns the first of n consecutive free ports of 127.0.0.1, at most 99, for programs that count their ports from one. It never returns
-// the same ones twice.
+// Ports returns the first of n consecutive free ports of 127.0.0.1, at most 99, for programs that
+// count their ports from one. It never returns the same ones twice.
 func Ports(t test, n int) int {
 	t.Helper()
 	mu.Lock()

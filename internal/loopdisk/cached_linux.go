@@ -13,9 +13,9 @@ type Format func(file, dir string, bytes int64) (*Disk, error)
 // Cached is a file system on a disk with a volatile write cache. A power cut also loses data that
 // the file system has written to the device, unless it has flushed the device since.
 //
-// Its image lies on another [Disk], the medium. A loop device writes to the page cache of its image,
-// and syncs the image when it is flushed. So that page cache is the disk's cache, and cutting the
-// power of the medium empties it.
+// Its image lies on another [Disk], the medium. A loop device writes to the page cache of its
+// image, and syncs the image when it is flushed. So that page cache is the disk's cache, and
+// cutting the power of the medium empties it.
 //
 // Owner: one goroutine.
 type Cached struct {
@@ -25,7 +25,8 @@ type Cached struct {
 	medium *Disk
 }
 
-// MakeCached creates a file system and its directory, on a mounted medium that has room for it. It doesn't mount it.
+// MakeCached creates a file system and its directory, on a mounted medium that has room for it. It
+// doesn't mount it.
 func MakeCached(format Format, medium *Disk, dir string, bytes int64) (*Cached, error) {
 	disk, err := format(filepath.Join(medium.Dir, "cached.img"), dir, bytes)
 	if err != nil {
@@ -59,7 +60,8 @@ func (c *Cached) Cut() (err error) {
 	return shutDown(dir)
 }
 
-// PowerOn mounts the file system again, as it was on the medium. As with [Disk.PowerOn], the disk can be used after [ErrNothingTaken].
+// PowerOn mounts the file system again, as it was on the medium. As with [Disk.PowerOn], the disk
+// can be used after [ErrNothingTaken].
 func (c *Cached) PowerOn() error {
 	if err := c.disk.Unmount(); err != nil {
 		return err

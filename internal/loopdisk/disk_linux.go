@@ -12,20 +12,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ext4Shutdown is EXT4_IOC_SHUTDOWN, _IOR('X', 125, __u32). In the mode noLogFlush nothing more reaches the disk, not
-// even the open transaction of the journal.
+// ext4Shutdown is EXT4_IOC_SHUTDOWN, _IOR('X', 125, __u32). In the mode noLogFlush nothing more
+// reaches the disk, not even the open transaction of the journal.
 const (
 	ext4Shutdown = 0x8004587d
 	noLogFlush   = 2
 )
 
-// canary is the content of a file that is written just before the power cut and never synced. Its name may survive,
-// because a node's own sync writes the journal for all files, but its content must not. Each cut uses a new file,
-// because ext4 flushes a file that replaces another one.
+// canary is the content of a file that is written just before the power cut and never synced. Its
+// name may survive, because a node's own sync writes the journal for all files, but its content
+// must not. Each cut uses a new file, because ext4 flushes a file that replaces another one.
 var canary = bytes.Repeat([]byte("never synced "), 10_000)
 
-// noCanary lists the errors of a full or broken disk, which can't hold a canary. ext4 returns ENOMEM for a block that
-// it can't read.
+// noCanary lists the errors of a full or broken disk, which can't hold a canary. ext4 returns
+// ENOMEM for a block that it can't read.
 var noCanary = []error{unix.ENOSPC, unix.EIO, unix.EROFS, unix.ENOMEM}
 
 // Disk is an ext4 or XFS file system in a file, with the directory where it is mounted.
@@ -55,7 +55,8 @@ func MakeXFS(file, dir string, bytes int64) (*Disk, error) {
 	return &Disk{File: file, Dir: dir, xfs: true}, Run("mkfs.xfs", "-q", file)
 }
 
-// Make creates an ext4 file system of the given size in a new file, and the directory for it. It doesn't mount it.
+// Make creates an ext4 file system of the given size in a new file, and the directory for it. It
+// doesn't mount it.
 func Make(file, dir string, bytes int64) (*Disk, error) { return makeExt4(file, dir, bytes) }
 
 func makeExt4(file, dir string, bytes int64, options ...string) (*Disk, error) {
@@ -66,8 +67,8 @@ func makeExt4(file, dir string, bytes int64, options ...string) (*Disk, error) {
 	return &Disk{File: file, Dir: dir}, Run("mkfs.ext4", append(options, "-q", "-F", "-m", "0", file)...)
 }
 
-// Mount mounts the file system through a loop device that is freed with the mount. ext4's journal commits only every
-// five minutes, so that unsynced data isn't on the disk by chance.
+// Mount mounts the file system through a loop device that is freed with the mount. ext4's journal
+// commits only every five minutes, so that unsynced data isn't on the disk by chance.
 func (d *Disk) Mount() error {
 	kind, options := "ext4", "loop,commit=300"
 	if d.xfs {
@@ -87,9 +88,9 @@ func (d *Disk) Unmount() error {
 	if err := Unmount(d.Dir); err != nil {
 		return err
 	}
-	// A mount namespace that another process has created meanwhile has a copy of the mount. That keeps
-	// the file system alive, and the next mount would get it back as it is, still without power.
-	// Removing the mount point detaches all such copies; see mount_namespaces(7).
+	// A mount namespace that another process has created meanwhile has a copy of the mount. That
+	// keeps the file system alive, and the next mount would get it back as it is, still without
+	// power. Removing the mount point detaches all such copies; see mount_namespaces(7).
 	return errors.Join(os.Remove(d.Dir), os.Mkdir(d.Dir, 0o700))
 }
 
@@ -136,8 +137,8 @@ func shutDown(dir *os.File) error {
 	return nil
 }
 
-// PowerOn mounts the file system again, as it was on the disk, and checks that the cut removed unsynced data. If it
-// didn't, the error is [ErrNothingTaken], and the disk can be used.
+// PowerOn mounts the file system again, as it was on the disk, and checks that the cut removed
+// unsynced data. If it didn't, the error is [ErrNothingTaken], and the disk can be used.
 func (d *Disk) PowerOn() error {
 	if err := d.Unmount(); err != nil {
 		return err

@@ -45,8 +45,8 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// TestCutRefusesTheFileSystemBelow: a disk that isn't mounted can't be cut, because that would hit the file system
-// below it, here another test disk.
+// TestCutRefusesTheFileSystemBelow: a disk that isn't mounted can't be cut, because that would hit
+// the file system below it, here another test disk.
 func TestCutRefusesTheFileSystemBelow(t *testing.T) {
 	below := disktest.New(t, t.TempDir(), "disk", 16<<20)
 	d := &loopdisk.Disk{File: filepath.Join(below.Dir, "none.img"), Dir: below.Dir}

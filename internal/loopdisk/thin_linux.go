@@ -19,7 +19,8 @@ func MakePaged(file, dir string, bytes int64) (*Disk, error) {
 }
 
 // SplitRequests makes the loop device of a mounted disk write one page at a time, until restore is
-// called. A thin volume needs that: if a request fits only in part, the loop driver reports success.
+// called. A thin volume needs that: if a request fits only in part, the loop driver reports
+// success.
 func (d *Disk) SplitRequests() (restore func() error, err error) {
 	var top unix.Stat_t
 	if err := unix.Stat(d.Dir, &top); err != nil {
@@ -34,9 +35,9 @@ func (d *Disk) SplitRequests() (restore func() error, err error) {
 	return func() error { return os.WriteFile(limit, before, 0) }, os.WriteFile(limit, []byte("4"), 0)
 }
 
-// Thin turns a mounted disk from [MakePaged] into a thin volume, whose pool is the file system that holds its image.
-// Free blocks take no space in the pool, and all others do. While the pool is full, the disk accepts
-// new data and fails its sync, but the journal keeps working.
+// Thin turns a mounted disk from [MakePaged] into a thin volume, whose pool is the file system that
+// holds its image. Free blocks take no space in the pool, and all others do. While the pool is
+// full, the disk accepts new data and fails its sync, but the journal keeps working.
 func (d *Disk) Thin() (err error) {
 	image, err := os.OpenFile(d.File, os.O_RDWR, 0)
 	if err != nil {

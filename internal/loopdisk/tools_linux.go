@@ -33,8 +33,8 @@ func Run(name string, args ...string) error {
 	return nil
 }
 
-// Unmount unmounts a directory. It tries for a few seconds: until a child process runs its own program, it holds
-// copies of all open files of this one, which keep the mount busy.
+// Unmount unmounts a directory. It tries for a few seconds: until a child process runs its own
+// program, it holds copies of all open files of this one, which keep the mount busy.
 func Unmount(dir string) error {
 	for end := time.Now().Add(5 * time.Second); ; {
 		err := Run("umount", dir)

@@ -18,8 +18,9 @@ func Fingerprint(first *codec.MembershipRecord) uint64 {
 	return FingerprintOf(&first.Membership)
 }
 
-// FirstOfImport returns the first log ID of a cluster that starts with an imported state. Only nodes with the same
-// membership and state derive the same one. Its node is the cluster's fingerprint.
+// FirstOfImport returns the first log ID of a cluster that starts with an imported state. Only
+// nodes with the same membership and state derive the same one. Its node is the cluster's
+// fingerprint.
 func FirstOfImport(m *codec.Membership, state uint64) codec.LogID {
 	members := FingerprintOf(m)
 	low := uint32(mix(members ^ state))
@@ -29,7 +30,8 @@ func FirstOfImport(m *codec.Membership, state uint64) codec.LogID {
 	return codec.LogID{Index: 1, Leader: codec.LeaderID{Node: codec.NodeID(members>>32<<32 | uint64(low))}}
 }
 
-// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities, incarnations, data and level.
+// FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities,
+// incarnations, data and level.
 func FingerprintOf(m *codec.Membership) uint64 {
 	voters := m.Clone()
 	voters.Level = 0

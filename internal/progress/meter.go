@@ -35,8 +35,8 @@ type Work struct {
 	// Entries, unless 0, is the number of entries in those bytes. Such a task ends by itself once
 	// all are done. Others don't, since a state machine may go on long after its last read.
 	Entries int64
-	// Done returns the entries done so far, or the bytes if Entries is 0. Any goroutine may call it.
-	// It must not block.
+	// Done returns the entries done so far, or the bytes if Entries is 0. Any goroutine may call
+	// it. It must not block.
 	Done func() int64
 }
 
@@ -62,7 +62,8 @@ type Meter struct {
 type series struct {
 	// began is when the first task began, and due is when the next record is written.
 	began, due time.Time
-	// bytes and entries are the size of all tasks, and done is the progress of those that have ended.
+	// bytes and entries are the size of all tasks, and done is the progress of those that have
+	// ended.
 	bytes, entries, done int64
 	// logged is set once there was a record.
 	logged bool
@@ -120,7 +121,8 @@ func (m *Meter) resume() {
 	} else {
 		m.series = series{began: now, due: now.Add(interval)}
 	}
-	// Goroutine: writes one record; the end of the last task stops the timer, and waits for the record.
+	// Goroutine: writes one record; the end of the last task stops the timer, and waits for the
+	// record.
 	m.timer = time.AfterFunc(m.series.due.Sub(now), m.tick)
 }
 

@@ -28,7 +28,8 @@ func Play(t *testing.T, program, flag string, outcome any) string {
 	c := exec.CommandContext(t.Context(), program, "-test.run=^TestPlay$", "-test.v", "-test.timeout=10m", flag)
 	// With one processor, runs differ less from each other and from machine to machine.
 	c.Dir, c.Env = t.TempDir(), append(os.Environ(), "GOMAXPROCS=1")
-	// The process exits without a cleanup. Its files may be in memory, so delete them before the next run.
+	// The process exits without a cleanup. Its files may be in memory, so delete them before the
+	// next run.
 	c.Env = append(c.Env, "TMPDIR="+c.Dir, "TMP="+c.Dir, "GOTMPDIR="+c.Dir)
 	defer os.RemoveAll(c.Dir)
 	out, err := c.CombinedOutput()
@@ -41,8 +42,8 @@ func Play(t *testing.T, program, flag string, outcome any) string {
 	return string(out)
 }
 
-// Exit ends a process that [Play] has started, without closing its nodes. A faulty version may never
-// finish its backlog, or leave a caller blocked, and its outcome is still needed.
+// Exit ends a process that [Play] has started, without closing its nodes. A faulty version may
+// never finish its backlog, or leave a caller blocked, and its outcome is still needed.
 func Exit(t *testing.T, outcome any) {
 	if t.Failed() {
 		os.Exit(1)

@@ -5,8 +5,9 @@
 //	go test ./internal/scenes -scenes.base COMMIT [-scenes.subject COMMIT] -run TestScenes/NAME
 //
 // A scene is a small program on the public API. The test builds the scenes with the engine of each
-// base and with that of the checkout, or of the subject, and plays each one with all of them. A scene
-// runs in its own process on a [site.Site], so its waits don't depend on the speed of the machine.
+// base and with that of the checkout, or of the subject, and plays each one with all of them. A
+// scene runs in its own process on a [site.Site], so its waits don't depend on the speed of the
+// machine.
 //
 // # Outcomes
 //
@@ -37,6 +38,6 @@
 // # Reading order
 //
 // scenes.go lists the scenes, which are in writes.go, overload.go, leadership.go, storage.go and
-// restarts.go. stage.go has their nodes and state machine, and clients.go their asynchronous writes.
-// outcome.go judges an outcome, and scenes_test.go builds and runs the versions.
+// restarts.go. stage.go has their nodes and state machine, and clients.go their asynchronous
+// writes. outcome.go judges an outcome, and scenes_test.go builds and runs the versions.
 package scenes

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-// leaveWithBacklog: a leader accepts rows that its own state machine needs 3 s for, and then gives up
-// its leadership. The cluster must get all of them, since ProposeAsync can't forward refused rows.
+// leaveWithBacklog: a leader accepts rows that its own state machine needs 3 s for, and then gives
+// up its leadership. The cluster must get all of them, since ProposeAsync can't forward refused
+// rows.
 func leaveWithBacklog(s *stage, leave func(leader *engine.Raft) error) {
 	leader := s.start(3)
 	s.machines[2].SetEntryTime(0)
@@ -36,8 +37,8 @@ func backlogAtTransfer(s *stage) { leaveWithBacklog(s, s.transfer) }
 func backlogAtRemoval(s *stage)  { leaveWithBacklog(s, s.remove) }
 func backlogAtClose(s *stage)    { leaveWithBacklog(s, (*engine.Raft).Close) }
 
-// leaveAfterFewBulkWrites: a program loads 40 ms of bulk rows without a retry, and then gives up its
-// leadership. All of them reach the cluster.
+// leaveAfterFewBulkWrites: a program loads 40 ms of bulk rows without a retry, and then gives up
+// its leadership. All of them reach the cluster.
 func leaveAfterFewBulkWrites(s *stage, leave func(leader *engine.Raft) error) {
 	const rows = 2000
 	leader := s.start(3)
@@ -55,8 +56,8 @@ func smallBulkAtTransfer(s *stage) { leaveAfterFewBulkWrites(s, s.transfer) }
 func smallBulkAtRemoval(s *stage)  { leaveAfterFewBulkWrites(s, s.remove) }
 func smallBulkAtClose(s *stage)    { leaveAfterFewBulkWrites(s, (*engine.Raft).Close) }
 
-// transferFromSlowLeader: a minute of rows waits for the leader's state machine, so the program moves
-// the leadership to a fast node. That neither takes the minute nor loses rows.
+// transferFromSlowLeader: a minute of rows waits for the leader's state machine, so the program
+// moves the leadership to a fast node. That neither takes the minute nor loses rows.
 func transferFromSlowLeader(s *stage) {
 	const rows = 60 * capacity
 	leader := s.start(3)
@@ -91,8 +92,8 @@ func transferBesideBulk(s *stage) {
 	s.refusals("refused rows", a, 70).differs(transferFails, v09)
 }
 
-// leaveBesideBulk: the leadership moves while half a minute of bulk rows waits. They don't get ahead
-// of other writes on that occasion, and each is either applied or answered with an error.
+// leaveBesideBulk: the leadership moves while half a minute of bulk rows waits. They don't get
+// ahead of other writes on that occasion, and each is either applied or answered with an error.
 func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) (refused *outcome) {
 	leader := s.start(3)
 	// A closing leader asks its followers in turn. Equal ones would catch up at the same virtual

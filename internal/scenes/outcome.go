@@ -85,8 +85,8 @@ func (o outcome) matches(base int64) bool {
 	}
 }
 
-// problem returns what is wrong with an outcome beside that of a base, or "". Any declaration counts
-// for a commit that is not one of the [bases].
+// problem returns what is wrong with an outcome beside that of a base, or "". Any declaration
+// counts for a commit that is not one of the [bases].
 func (o outcome) problem(base version, value int64) string {
 	declared, isBase := slices.Contains(o.From, base), slices.Contains(bases, base)
 	switch differs := !o.matches(value); {

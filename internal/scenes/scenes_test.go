@@ -83,7 +83,8 @@ func build(t *testing.T, checkout, commit string) string {
 	return release.BuildTest(t, checkout, overlay, "./internal/scenes")
 }
 
-// play runs a scene in a process of its own. It returns no outcomes if that version skips the scene.
+// play runs a scene in a process of its own. It returns no outcomes if that version skips the
+// scene.
 func play(t *testing.T, program, name string) (outcomes []outcome, log string) {
 	log = release.Play(t, program, "-scenes.play="+name, &outcomes)
 	return outcomes, log
@@ -116,7 +117,8 @@ func TestPlay(t *testing.T) {
 		t.Skip("only TestScenes runs it")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		// Heartbeats keep virtual time going, so synctest would not notice a call that never returns.
+		// Heartbeats keep virtual time going, so synctest would not notice a call that never
+		// returns.
 		time.AfterFunc(10*time.Minute, func() { panic("the scene has not ended after ten virtual minutes") })
 		s := newStage(t)
 		defer release.Exit(t, &s.outcomes)

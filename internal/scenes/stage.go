@@ -84,7 +84,8 @@ func (s *stage) failed(name string, calls site.Results) *outcome {
 	return s.mistakes(name, int64(len(failed)))
 }
 
-// refusals records which share of some accepted writes has got an error, rounded up to a percentage.
+// refusals records which share of some accepted writes has got an error, rounded up to a
+// percentage.
 func (s *stage) refusals(name string, a *answers, percentMax int64) *outcome {
 	return s.record(name, failures, percent(a.failed.Load(), a.all.Load()), percentMax)
 }

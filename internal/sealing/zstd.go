@@ -64,8 +64,9 @@ type zstdEncoder struct {
 	out   []byte
 }
 
-// newZstdEncoder returns an encoder that starts no goroutines. Frames have their own checksum, so that of
-// zstd is disabled. A single segment states even a small uncompressed size, which codec.Decompress requires.
+// newZstdEncoder returns an encoder that starts no goroutines. Frames have their own checksum, so
+// that of zstd is disabled. A single segment states even a small uncompressed size, which
+// codec.Decompress requires.
 func newZstdEncoder(class int) *zstdEncoder {
 	// The library doubles the window's buffer so that it has to slide it less often. Only the last
 	// window ever slides.
@@ -86,8 +87,8 @@ func (e *zstdEncoder) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// compressZstd uses the encoder as a stream. EncodeAll would give it a channel, and a program's test
-// would crash if the pool then passed it from one synctest bubble to another.
+// compressZstd uses the encoder as a stream. EncodeAll would give it a channel, and a program's
+// test would crash if the pool then passed it from one synctest bubble to another.
 func compressZstd(dst, src []byte) []byte {
 	if len(src) == 0 {
 		return newZstdEncoder(0).stream.EncodeAll(nil, dst) // an empty stream does not state its size
@@ -108,8 +109,9 @@ func compressZstd(dst, src []byte) []byte {
 // bubble, the decoders' channels would crash the next test that uses zstd.
 var zstdDecoders = newZstdDecoderStack()
 
-// zstdDecoderStack has a decoder for each processor. It reuses the newest, so that the others get no
-// buffers until they are needed. It builds all at once, since each has a channel; see [compressZstd].
+// zstdDecoderStack has a decoder for each processor. It reuses the newest, so that the others get
+// no buffers until they are needed. It builds all at once, since each has a channel; see
+// [compressZstd].
 type zstdDecoderStack struct {
 	// semaphore admits at most one call for each decoder.
 	semaphore semaphore

@@ -172,7 +172,8 @@ func TestZstdUsesOneEncoderForEachProcessor(t *testing.T) {
 	}
 }
 
-// A program in a container lowers GOMAXPROCS after the decoders were built. Each one used keeps buffers.
+// A program in a container lowers GOMAXPROCS after the decoders were built. Each one used keeps
+// buffers.
 func TestZstdDecodersFollowGOMAXPROCS(t *testing.T) {
 	useProcessors(t, 4)
 	for processors, want := range map[int]int{1: 1, 2: 2, 4: 4, 8: 4} {

@@ -30,11 +30,14 @@ func NewSum(step int) *Limit { return &Limit{max: math.MaxInt, step: int64(step)
 // Held returns the bytes that the groups hold, each rounded to steps. It is 0 if they hold nothing.
 func (l *Limit) Held() int { return int(l.held.Load()) }
 
-// Part is what one group holds of a [Limit]. A nil Part belongs to a group that has its limit for itself.
+// Part is what one group holds of a [Limit]. A nil Part belongs to a group that has its limit for
+// itself.
 //
-// Owner: none; its variable fields are atomic, since a queue is often filled and emptied by different goroutines.
+// Owner: none; its variable fields are atomic, since a queue is often filled and emptied by
+// different goroutines.
 //
-// Invariant: when no call of Add runs, counted differs from bytes by less than a step, and is 0 if bytes is.
+// Invariant: when no call of Add runs, counted differs from bytes by less than a step, and is 0 if
+// bytes is.
 type Part struct {
 	limit          *Limit
 	bytes, counted atomic.Int64 // counted is included in the limit's held

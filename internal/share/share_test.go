@@ -8,7 +8,8 @@ import (
 
 const limitBytes = 64 << 20
 
-// fill adds items to a queue, as long as the group may hold them, and returns the bytes that it then holds.
+// fill adds items to a queue, as long as the group may hold them, and returns the bytes that it
+// then holds.
 func fill(parts ...*Part) (held []int) {
 	const item = 1000
 	held = make([]int, len(parts))

@@ -11,7 +11,8 @@ import (
 )
 
 // Cost is the time that a state machine takes. The zero value takes none. A state machine calls
-// [Cost.SpendApply] and [Cost.SpendRestore] itself, since a wrapper would hide its optional methods.
+// [Cost.SpendApply] and [Cost.SpendRestore] itself, since a wrapper would hide its optional
+// methods.
 //
 // Owner: shared. The test sets the times while the node spends them.
 type Cost struct{ entry, call, stall, restore atomic.Int64 }

@@ -16,8 +16,8 @@ import (
 const (
 	// syncPieceBytes is how much a sync writes before those of other files get a turn.
 	syncPieceBytes = 256 << 10
-	// syncSpread is the fraction by which a sync may be shorter or longer than the mean. Without it,
-	// the disks of a site would run in lockstep, which real ones never do.
+	// syncSpread is the fraction by which a sync may be shorter or longer than the mean. Without
+	// it, the disks of a site would run in lockstep, which real ones never do.
 	syncSpread = 0.1
 	// tailSigmasMax cuts off the tail of sync times. A longer sync would be a stall.
 	tailSigmasMax = 3

@@ -20,7 +20,8 @@ type Link struct {
 	jitter    jitter
 	out, in   bandwidth
 	sends     atomic.Int64
-	// pausedUntil is the time, in Unix nanoseconds, before which the link sends and receives nothing.
+	// pausedUntil is the time, in Unix nanoseconds, before which the link sends and receives
+	// nothing.
 	pausedUntil atomic.Int64
 
 	isCut bool

@@ -55,7 +55,8 @@ func Arrive(perSecond float64, d time.Duration, c Call) *Load {
 	return ArriveInCrowds(perSecond, 1, d, c)
 }
 
-// ArriveInCrowds is like [Arrive], but starts size calls at each moment. perSecond counts the calls.
+// ArriveInCrowds is like [Arrive], but starts size calls at each moment. perSecond counts the
+// calls.
 func ArriveInCrowds(perSecond float64, size int, d time.Duration, c Call) *Load {
 	perSecond /= float64(size)
 	l := &Load{began: time.Now()}

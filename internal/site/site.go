@@ -24,11 +24,14 @@ type Spec struct {
 	LinkRate, DiskRate float64
 	// ApplyTime is the cost of each entry in the state machine.
 	ApplyTime time.Duration
-	// Jitter is the mean extra delay of a packet, as a fraction of its usual one. Packets stay in order.
+	// Jitter is the mean extra delay of a packet, as a fraction of its usual one. Packets stay in
+	// order.
 	Jitter float64
-	// SyncTail, if above 0, makes sync times log-normal with this sigma. SyncTime is then their median.
+	// SyncTail, if above 0, makes sync times log-normal with this sigma. SyncTime is then their
+	// median.
 	SyncTail float64
-	// Recycled makes the zeros of new files free, as for a log that has run long enough to reuse its files.
+	// Recycled makes the zeros of new files free, as for a log that has run long enough to reuse
+	// its files.
 	Recycled bool
 }
 
@@ -109,7 +112,8 @@ func (s *Site) Start(n engine.NodeID) (nodes []*engine.Raft) {
 	return nodes
 }
 
-// StartGroups is like [Site.Start] for hosts. It returns the members of each group, from group 1 on.
+// StartGroups is like [Site.Start] for hosts. It returns the members of each group, from group 1
+// on.
 func (s *Site) StartGroups(n engine.NodeID, groups int) [][]*engine.Raft {
 	s.t.Helper()
 	members := make([][]*engine.Raft, groups)
@@ -128,7 +132,8 @@ func (s *Site) StartGroups(n engine.NodeID, groups int) [][]*engine.Raft {
 	return members
 }
 
-// Form makes a cluster of new nodes, or a group of new members, and waits until the first one leads.
+// Form makes a cluster of new nodes, or a group of new members, and waits until the first one
+// leads.
 func (s *Site) Form(nodes ...*engine.Raft) {
 	s.t.Helper()
 	var members []engine.Node

@@ -1,5 +1,5 @@
-// Package testenv gives the tests of all packages the same surroundings: which form of them runs, where their files
-// are, and how many run at once.
+// Package testenv gives the tests of all packages the same surroundings: which form of them runs,
+// where their files are, and how many run at once.
 //
 // Tests have three forms, which differ in the number of seeds, sizes and combinations:
 //
@@ -14,7 +14,8 @@
 // [OnlyFull] and [OnlyLong] leave a whole test to a larger form.
 //
 // On Linux, temporary files are in memory if there is room. Set TMPDIR to put them somewhere else.
-// The garbage collector also runs less often. Neither applies to a run with -bench or a [MeasuringFlag].
+// The garbage collector also runs less often. Neither applies to a run with -bench or a
+// [MeasuringFlag].
 //
 // form.go selects the form, main.go prepares a test process, files.go places temporary files, and
 // measuring.go recognizes measurements.

@@ -11,7 +11,8 @@ const memoryDir = "/dev/shm"
 // diskDir is where temporary files would be without [Prepare].
 const diskDir = "/tmp"
 
-// keepFilesInMemory moves the temporary files of this process and its children to memoryDir, where syncs cost nothing.
+// keepFilesInMemory moves the temporary files of this process and its children to memoryDir, where
+// syncs cost nothing.
 func keepFilesInMemory() error {
 	if os.Getenv("TMPDIR") != "" || !isUsable(memoryDir) {
 		return nil
@@ -19,7 +20,8 @@ func keepFilesInMemory() error {
 	return os.Setenv("TMPDIR", memoryDir)
 }
 
-// DiskDir is like t.TempDir, but is not moved to memory. It is for tests of what disks and their file systems do.
+// DiskDir is like t.TempDir, but is not moved to memory. It is for tests of what disks and their
+// file systems do.
 func DiskDir(t testing.TB) string {
 	t.Helper()
 	if os.TempDir() != memoryDir {

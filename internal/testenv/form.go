@@ -12,8 +12,9 @@ const (
 	longVariable = "MILLRACE_LONG"
 )
 
-// Long reports whether the long form of the tests runs. Call it from a test, not from TestMain or for a package
-// variable: the cache of go test only notices the variables that a running test reads.
+// Long reports whether the long form of the tests runs. Call it from a test, not from TestMain or
+// for a package variable: the cache of go test only notices the variables that a running test
+// reads.
 func Long() bool { return os.Getenv(longVariable) == "1" }
 
 // Full reports whether the full form runs, or the long one, which includes it. Call it like [Long].

@@ -9,11 +9,12 @@ import (
 	"strconv"
 )
 
-// gcPercent trades memory for time. Tests have small heaps, and would spend a quarter of their CPU time collecting them.
+// gcPercent trades memory for time. Tests have small heaps, and would spend a quarter of their CPU
+// time collecting them.
 const gcPercent = 400
 
-// Prepare sets up a test process. Call it from TestMain, unless that calls leaks.VerifyTestMain. It leaves alone the
-// settings that the user has made with -parallel, GOGC and TMPDIR.
+// Prepare sets up a test process. Call it from TestMain, unless that calls leaks.VerifyTestMain. It
+// leaves alone the settings that the user has made with -parallel, GOGC and TMPDIR.
 func Prepare() {
 	flag.Parse()
 	if err := prepare(); err != nil {

@@ -28,7 +28,8 @@ type Authority struct {
 // domain is the trust domain of the certificates.
 const domain = "local"
 
-// validity is the default lifetime of certificates. They begin earlier by leeway, because clocks differ.
+// validity is the default lifetime of certificates. They begin earlier by leeway, because clocks
+// differ.
 const (
 	validity = 30 * 24 * time.Hour
 	leeway   = time.Hour
@@ -53,8 +54,8 @@ type Issued struct {
 	Key         crypto.Signer
 }
 
-// Issue issues a certificate for a node of a cluster, or for a client if node is 0. change may modify it before it is
-// signed.
+// Issue issues a certificate for a node of a cluster, or for a client if node is 0. change may
+// modify it before it is signed.
 func (a *Authority) Issue(cluster string, node codec.NodeID, change ...func(*x509.Certificate)) (*Issued, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -100,8 +101,8 @@ func (i *Issued) Config(authorities ...*Authority) *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: roots}
 }
 
-// Write writes the certificate, its key and the authorities' certificates into a directory and returns the files as a
-// source.
+// Write writes the certificate, its key and the authorities' certificates into a directory and
+// returns the files as a source.
 func (i *Issued) Write(dir, name string, authorities ...*Authority) (Source, error) {
 	s := Source{
 		Certificate: filepath.Join(dir, name+".pem"), Key: filepath.Join(dir, name+".key"), Authorities: filepath.Join(dir, name+"-authorities.pem"),

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// BenchmarkHandshake measures a connection with certificates on both sides and one byte in each direction: as used,
-// and with session tickets, which would let later connections show no certificate.
+// BenchmarkHandshake measures a connection with certificates on both sides and one byte in each
+// direction: as used, and with session tickets, which would let later connections show no
+// certificate.
 func BenchmarkHandshake(b *testing.B) {
 	a := must[*Authority](b)(NewAuthority("one"))
 	one := must[*Credentials](b)(Open(Source{Config: configBy(b, a, 1)}, cluster, 1, quiet))

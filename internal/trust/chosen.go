@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A program's tls.Config may contain functions that return a certificate for each connection, as well as fixed
-// Certificates. crypto/tls always calls GetClientCertificate, but GetCertificate only if the client names a host,
-// which nodes don't, or if there are no Certificates. A node would then show the new certificate when it dials and
-// the old one when it accepts, and lose its peers when the old one expires. Here both sides follow one rule: first
-// the function, then Certificates.
+// A program's tls.Config may contain functions that return a certificate for each connection, as
+// well as fixed Certificates. crypto/tls always calls GetClientCertificate, but GetCertificate only
+// if the client names a host, which nodes don't, or if there are no Certificates. A node would then
+// show the new certificate when it dials and the old one when it accepts, and lose its peers when
+// the old one expires. Here both sides follow one rule: first the function, then Certificates.
 
 const fallbackInterval = time.Minute
 
@@ -21,8 +21,8 @@ func chooses(base *tls.Config) bool {
 	return base.GetCertificate != nil || base.GetClientCertificate != nil
 }
 
-// chosenToAccept returns the GetCertificate to use for such a program. If GetClientCertificate is its only function,
-// that serves both sides.
+// chosenToAccept returns the GetCertificate to use for such a program. If GetClientCertificate is
+// its only function, that serves both sides.
 func (c *Credentials) chosenToAccept(base *tls.Config) func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	get := base.GetCertificate
 	if get == nil {
@@ -54,8 +54,8 @@ func (c *Credentials) chosenToDial(base *tls.Config) func(*tls.CertificateReques
 	}
 }
 
-// withoutConnection calls a function that was written for the other side of a handshake. It may panic, because the
-// connection and the context are missing.
+// withoutConnection calls a function that was written for the other side of a handshake. It may
+// panic, because the connection and the context are missing.
 func withoutConnection(name string, get func() (*tls.Certificate, error)) (found *tls.Certificate, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
@@ -65,8 +65,9 @@ func withoutConnection(name string, get func() (*tls.Certificate, error)) (found
 	return get()
 }
 
-// orFixed returns the certificate from a function. If the function failed, or returned a certificate for another
-// name, as in a configuration shared with a web server, it returns the first of Certificates.
+// orFixed returns the certificate from a function. If the function failed, or returned a
+// certificate for another name, as in a configuration shared with a web server, it returns the
+// first of Certificates.
 func (c *Credentials) orFixed(base *tls.Config, found *tls.Certificate, err error) (*tls.Certificate, error) {
 	if err == nil {
 		err = c.isOwn(found)
@@ -101,7 +102,8 @@ func (c *Credentials) isOwn(found *tls.Certificate) error {
 	return nil
 }
 
-// reportFixed logs that a function returned no usable certificate. It may be called for every connection.
+// reportFixed logs that a function returned no usable certificate. It may be called for every
+// connection.
 func (c *Credentials) reportFixed(err error) {
 	now := time.Now().UnixNano()
 	if last := c.fixedAt.Load(); (last == 0 || now-last >= int64(fallbackInterval)) && c.fixedAt.CompareAndSwap(last, now) {

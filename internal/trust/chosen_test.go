@@ -32,9 +32,9 @@ func shown(t *testing.T, c *Credentials, a *Authority) (accepting, dialing *x509
 	return accepting, dialing
 }
 
-// TestFunctionsComeBeforeCertificates: a node shows the same certificate on both sides, even if the program sets only
-// one of the functions, and after the first of Certificates has expired. Certificates are used when a function
-// returns none.
+// TestFunctionsComeBeforeCertificates: a node shows the same certificate on both sides, even if the
+// program sets only one of the functions, and after the first of Certificates has expired.
+// Certificates are used when a function returns none.
 func TestFunctionsComeBeforeCertificates(t *testing.T) {
 	t.Parallel()
 	a := must[*Authority](t)(NewAuthority("one"))
@@ -106,8 +106,8 @@ func TestFunctionsComeBeforeCertificates(t *testing.T) {
 	}
 }
 
-// TestFunctionThatNeedsAConnection: a function that panics without a connection doesn't prevent the use of
-// Certificates.
+// TestFunctionThatNeedsAConnection: a function that panics without a connection doesn't prevent the
+// use of Certificates.
 func TestFunctionThatNeedsAConnection(t *testing.T) {
 	t.Parallel()
 	a := must[*Authority](t)(NewAuthority("one"))
@@ -124,7 +124,8 @@ func TestFunctionThatNeedsAConnection(t *testing.T) {
 	}
 }
 
-// TestFunctionsWithoutCertificates: without Certificates, the function's certificate is shown, or its error returned.
+// TestFunctionsWithoutCertificates: without Certificates, the function's certificate is shown, or
+// its error returned.
 func TestFunctionsWithoutCertificates(t *testing.T) {
 	t.Parallel()
 	a := must[*Authority](t)(NewAuthority("one"))

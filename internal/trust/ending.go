@@ -6,7 +6,8 @@ import (
 	"net"
 )
 
-// IsBroken reports whether a TLS handshake failed because the connection ended or timed out, not because of an alert.
+// IsBroken reports whether a TLS handshake failed because the connection ended or timed out, not
+// because of an alert.
 func IsBroken(err error) bool {
 	var op *net.OpError // those made by crypto/tls name no network
 	return errors.Is(err, io.EOF) || errors.As(err, &op) && op.Net != ""

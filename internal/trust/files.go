@@ -77,8 +77,8 @@ func readFile(path string) ([]byte, error) {
 	return data, nil
 }
 
-// blocks returns the blocks of a PEM file. encoding/pem skips damaged blocks, and a missing authority would only be
-// noticed when its nodes are refused.
+// blocks returns the blocks of a PEM file. encoding/pem skips damaged blocks, and a missing
+// authority would only be noticed when its nodes are refused.
 func blocks(data []byte) (list []*pem.Block, err error) {
 	begun := bytes.Count(data, []byte(begin))
 	for {
@@ -150,8 +150,8 @@ func privateKey(data []byte) (crypto.Signer, error) {
 	return nil, errors.New(`it contains no "-----BEGIN PRIVATE KEY-----"`)
 }
 
-// config creates the configuration for crypto/tls from the files. Errors name the file, the problem and the expected
-// contents.
+// config creates the configuration for crypto/tls from the files. Errors name the file, the problem
+// and the expected contents.
 func (s *Source) config(c *contents) (*tls.Config, error) {
 	chain, err := certificates(c.certificate)
 	if err != nil {

@@ -32,7 +32,8 @@ const (
 	pathClient = "client"
 )
 
-// Name returns the URI that identifies a node of a cluster in a certificate, or a client if node is 0.
+// Name returns the URI that identifies a node of a cluster in a certificate, or a client if node
+// is 0.
 func Name(domain, cluster string, node codec.NodeID) *url.URL {
 	last := pathClient
 	if node != 0 {
@@ -92,8 +93,8 @@ func clientOf(c *x509.Certificate) string {
 	return ""
 }
 
-// ownerOf returns the first cluster that a certificate names, and the node there, or 0 for a client. Without any it returns "". A
-// certificate for any node is good for node 1.
+// ownerOf returns the first cluster that a certificate names, and the node there, or 0 for a
+// client. Without any it returns "". A certificate for any node is good for node 1.
 func ownerOf(c *x509.Certificate) (cluster string, node codec.NodeID) {
 	for _, u := range c.URIs {
 		if cluster, _ := split(u); cluster != "" {
@@ -156,7 +157,8 @@ func names(c *x509.Certificate) string {
 	return "it is for " + strings.Join(list[:min(len(list), 4)], ", ")
 }
 
-// wantedName returns the name that the certificate of a node should have, or that of a client if node is 0.
+// wantedName returns the name that the certificate of a node should have, or that of a client if
+// node is 0.
 func wantedName(cluster string, node codec.NodeID) string {
 	return Name("DOMAIN", cmp.Or(cluster, "CLUSTER"), node).String()
 }

@@ -205,8 +205,8 @@ func shake(t testing.TB, server, client *tls.Config) (accepted, dialed error) {
 	return accepted, <-done
 }
 
-// TestProgramsConfigIsUsed: functions that choose certificates and verify those of others are called, as libraries
-// for certificate rotation need.
+// TestProgramsConfigIsUsed: functions that choose certificates and verify those of others are
+// called, as libraries for certificate rotation need.
 func TestProgramsConfigIsUsed(t *testing.T) {
 	t.Parallel()
 	a := must[*Authority](t)(NewAuthority("one"))
@@ -257,8 +257,8 @@ func TestProgramsConfigIsUsed(t *testing.T) {
 	}
 }
 
-// TestProgramsChecksGetTheChains: a program's check, for example for revoked certificates, gets the verified chains
-// on both sides.
+// TestProgramsChecksGetTheChains: a program's check, for example for revoked certificates, gets the
+// verified chains on both sides.
 func TestProgramsChecksGetTheChains(t *testing.T) {
 	t.Parallel()
 	a := must[*Authority](t)(NewAuthority("one"))
@@ -305,7 +305,8 @@ func TestExpiredSaysTheSameAgain(t *testing.T) {
 	}
 }
 
-// TestLookTakesWhatBecomesValid: a certificate may become valid only later, because the authority's clock is ahead.
+// TestLookTakesWhatBecomesValid: a certificate may become valid only later, because the authority's
+// clock is ahead.
 func TestLookTakesWhatBecomesValid(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -328,7 +329,8 @@ func TestLookTakesWhatBecomesValid(t *testing.T) {
 	})
 }
 
-// TestEndIsSaidInTime: the log warns of the certificate that expires first, also if the program provides it.
+// TestEndIsSaidInTime: the log warns of the certificate that expires first, also if the program
+// provides it.
 func TestEndIsSaidInTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -405,7 +407,8 @@ func TestLookTakesWhatIsGood(t *testing.T) {
 	said("expires soon", 1)
 }
 
-// TestDocumentedCommands runs the commands in the documentation as they are. A node must accept the resulting files.
+// TestDocumentedCommands runs the commands in the documentation as they are. A node must accept the
+// resulting files.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
 	page := string(must[[]byte](t)(os.ReadFile("../../netio/README.md")))
@@ -458,8 +461,8 @@ func readCertificate(t *testing.T, dir, name string) *x509.Certificate {
 	return must[*x509.Certificate](t)(x509.ParseCertificate(block.Bytes))
 }
 
-// wantSVID checks what the X.509-SVID standard requires of a certificate that identifies something: one URI with a path, no
-// authority, and a critical key usage for signatures only.
+// wantSVID checks what the X.509-SVID standard requires of a certificate that identifies something:
+// one URI with a path, no authority, and a critical key usage for signatures only.
 func wantSVID(t *testing.T, c *x509.Certificate) {
 	t.Helper()
 	critical := slices.ContainsFunc(c.Extensions, func(e pkix.Extension) bool { return e.Critical && e.Id.String() == "2.5.29.15" })

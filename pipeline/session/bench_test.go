@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// BenchmarkCommand begins and finishes commands of many sessions, each of which acknowledges the answer before.
+// BenchmarkCommand begins and finishes commands of many sessions, each of which acknowledges the
+// answer before.
 func BenchmarkCommand(b *testing.B) {
 	for _, sessions := range []int{1, 4096} {
 		b.Run(fmt.Sprintf("sessions=%d", sessions), func(b *testing.B) {

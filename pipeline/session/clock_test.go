@@ -35,7 +35,8 @@ func TestTimeNeverGoesBack(t *testing.T) {
 	}
 }
 
-// TestClockIsNeverEvicted: not by more sessions than there is room for, and a new session has room beside it.
+// TestClockIsNeverEvicted: not by more sessions than there is room for, and a new session has room
+// beside it.
 func TestClockIsNeverEvicted(t *testing.T) {
 	for capacity := uint64(1); capacity < 4; capacity++ {
 		table := NewTable()
@@ -63,7 +64,8 @@ func TestClockReturns(t *testing.T) {
 	}
 }
 
-// TestOlderVersionsKeepTheTime: the model, which knows nothing of the clock, gives every client the same answers and ends with the same time.
+// TestOlderVersionsKeepTheTime: the model, which knows nothing of the clock, gives every client the
+// same answers and ends with the same time.
 func TestOlderVersionsKeepTheTime(t *testing.T) {
 	for seed := range uint64(100) {
 		r := rand.New(rand.NewPCG(seed, 2))

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// randomEntry returns an entry of one of a few sessions, which are used, evicted, closed and opened again.
+// randomEntry returns an entry of one of a few sessions, which are used, evicted, closed and opened
+// again.
 func randomEntry(r *rand.Rand) Entry {
 	id := ID(r.IntN(30) + 1)
 	switch r.IntN(8) {
@@ -29,8 +30,8 @@ func do(t *Table, at codec.Index, e *Entry) {
 	}
 }
 
-// TestShareIsOfItsMoment: a share doesn't change with the table, even if there are several shares. After their
-// release the table keeps nothing for them.
+// TestShareIsOfItsMoment: a share doesn't change with the table, even if there are several shares.
+// After their release the table keeps nothing for them.
 func TestShareIsOfItsMoment(t *testing.T) {
 	for seed := range uint64(10) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -71,7 +72,8 @@ func TestShareIsOfItsMoment(t *testing.T) {
 	}
 }
 
-// TestShareCostsTheSameForAnyTable: taking a share does nothing per session, and later commands copy no answers.
+// TestShareCostsTheSameForAnyTable: taking a share does nothing per session, and later commands
+// copy no answers.
 func TestShareCostsTheSameForAnyTable(t *testing.T) {
 	table := NewTable()
 	const sessions = 1000

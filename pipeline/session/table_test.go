@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// model is a simple version of the table: it takes one entry at a time and uses plain maps and slices.
+// model is a simple version of the table: it takes one entry at a time and uses plain maps and
+// slices.
 type model struct {
 	order    []ID // least recently used first
 	sessions map[ID]*modelSession
@@ -31,7 +32,8 @@ type modelRecord struct {
 
 func newModel() *model { return &model{sessions: map[ID]*modelSession{}} }
 
-// take applies an entry and returns the caller's answer. It calls answer once for each command that takes effect.
+// take applies an entry and returns the caller's answer. It calls answer once for each command that
+// takes effect.
 func (m *model) take(at codec.LogID, e *Entry, answer func() []byte) string {
 	if e.Op == OpRegister {
 		if m.sessions[e.Session] != nil {
@@ -129,7 +131,8 @@ type begunCommand struct {
 	at    codec.LogID
 }
 
-// driver gives a table entries in batches, whose commands are begun first and then finished together.
+// driver gives a table entries in batches, whose commands are begun first and then finished
+// together.
 type driver struct {
 	table *Table
 	begun []begunCommand
@@ -208,7 +211,8 @@ func randomEntries(r *rand.Rand, n int) []Entry {
 	return entries
 }
 
-// TestTableAgreesWithModel: for any split into batches, table, answers and encoding are those of the model.
+// TestTableAgreesWithModel: for any split into batches, table, answers and encoding are those of
+// the model.
 func TestTableAgreesWithModel(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -243,8 +247,8 @@ func TestTableAgreesWithModel(t *testing.T) {
 	}
 }
 
-// begin passes an entry to the table, and answers its command if Begin returns Do. Sessions are registered with their
-// index as id.
+// begin passes an entry to the table, and answers its command if Begin returns Do. Sessions are
+// registered with their index as id.
 func begin(t *testing.T, table *Table, index codec.Index, e Entry) Verdict {
 	t.Helper()
 	if e.Op == OpRegister {
@@ -291,7 +295,8 @@ func TestRetryGetsTheFirstAnswer(t *testing.T) {
 	}
 }
 
-// TestTakenIDIsRefused: a registration with the id of an open session leaves that session unchanged.
+// TestTakenIDIsRefused: a registration with the id of an open session leaves that session
+// unchanged.
 func TestTakenIDIsRefused(t *testing.T) {
 	table := NewTable()
 	begin(t, table, 5, register(10))

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// play is a run of a store in steps that can be repeated after an error, with a record of what was acknowledged.
+// play is a run of a store in steps that can be repeated after an error, with a record of what was
+// acknowledged.
 type play struct {
 	cfg   Config
 	store *Store
@@ -86,8 +87,8 @@ func (p *play) steps() []func() error {
 	}
 }
 
-// check opens the remaining files. Acknowledged snapshots are there, all listed ones are valid, only a transfer may be
-// incomplete, and the store works.
+// check opens the remaining files. Acknowledged snapshots are there, all listed ones are valid,
+// only a transfer may be incomplete, and the store works.
 func (p *play) check(left vfs.FS) error {
 	after := play{cfg: p.cfg, offer: p.offer}
 	after.cfg.FS = left
@@ -131,8 +132,8 @@ func (p *play) whole() error {
 	return nil
 }
 
-// TestPowerCutAnywhere cuts the power before each operation, in many ways. Acknowledged snapshots survive, and from the
-// first one on there is always a complete one.
+// TestPowerCutAnywhere cuts the power before each operation, in many ways. Acknowledged snapshots
+// survive, and from the first one on there is always a complete one.
 func TestPowerCutAnywhere(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -167,8 +168,8 @@ func TestPowerCutAnywhere(t *testing.T) {
 	}
 }
 
-// TestErrorAnywhere makes each operation fail once. The failed step leaves nothing incomplete, harms no other snapshot, and
-// succeeds when repeated.
+// TestErrorAnywhere makes each operation fail once. The failed step leaves nothing incomplete,
+// harms no other snapshot, and succeeds when repeated.
 func TestErrorAnywhere(t *testing.T) {
 	t.Parallel()
 	for op := range vfs.OpEnd {
@@ -222,7 +223,8 @@ func errorAt(t *testing.T, op vfs.Op, n int, effect vfs.Effect) bool {
 	return fault.Injected() > 0
 }
 
-// TestDiskFullForLong makes all writes fail. Each step fails, frees its space, and leaves the last snapshot intact.
+// TestDiskFullForLong makes all writes fail. Each step fails, frees its space, and leaves the last
+// snapshot intact.
 func TestDiskFullForLong(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -260,8 +262,8 @@ func TestDiskFullForLong(t *testing.T) {
 	}
 }
 
-// TestDataLostByFailedSync simulates a failed sync after which the data can be read but is never written. The next run must
-// not rely on it, not even after writing it again.
+// TestDataLostByFailedSync simulates a failed sync after which the data can be read but is never
+// written. The next run must not rely on it, not even after writing it again.
 func TestDataLostByFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -287,8 +289,8 @@ func TestDataLostByFailedSync(t *testing.T) {
 	}
 }
 
-// TestNameLostByFailedSync makes the directory sync after a rename fail, and also the deletion of the file. The next run must
-// sync the directory before it lists the snapshot.
+// TestNameLostByFailedSync makes the directory sync after a rename fail, and also the deletion of
+// the file. The next run must sync the directory before it lists the snapshot.
 func TestNameLostByFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -316,7 +318,8 @@ func TestNameLostByFailedSync(t *testing.T) {
 	}
 }
 
-// TestNameInDoubtIsSyncedByClose: after a clean end, the next process relies on all names without a sync.
+// TestNameInDoubtIsSyncedByClose: after a clean end, the next process relies on all names without a
+// sync.
 func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -342,7 +345,8 @@ func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 	}
 }
 
-// TestQuickOpen: a store without snapshots changes nothing, and one that was closed well syncs nothing.
+// TestQuickOpen: a store without snapshots changes nothing, and one that was closed well syncs
+// nothing.
 func TestQuickOpen(t *testing.T) {
 	t.Parallel()
 	fault := vfs.NewFault(vfs.NewMem())

@@ -9,17 +9,18 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Draft is a snapshot that is still being written, as its senders see it. Its size and hash are not known yet. It is safe for
-// concurrent use.
+// Draft is a snapshot that is still being written, as its senders see it. Its size and hash are not
+// known yet. It is safe for concurrent use.
 //
-// Owner: none. mu guards the fields below it, because senders must not wait for the writer's disk I/O. Lock it after the store's
-// names.
+// Owner: none. mu guards the fields below it, because senders must not wait for the writer's disk
+// I/O. Lock it after the store's names.
 type Draft struct {
 	store *Store
 	temp  string // file name until it is committed
 
 	mu sync.Mutex
-	// written is the number of bytes that may be read. Invariant: it includes the footer only once info is set.
+	// written is the number of bytes that may be read. Invariant: it includes the footer only once
+	// info is set.
 	written int64
 	info    Info  // zero until the snapshot is durable
 	err     error // why it never will be
@@ -28,8 +29,8 @@ type Draft struct {
 // Draft returns the view of the snapshot for senders.
 func (w *Writer) Draft() *Draft { return w.draft }
 
-// Written returns how many bytes of the file may be read, and the snapshot's ID once it is complete and durable; until then the ID
-// is zero. If the writer has failed, Written returns its error.
+// Written returns how many bytes of the file may be read, and the snapshot's ID once it is complete
+// and durable; until then the ID is zero. If the writer has failed, Written returns its error.
 func (d *Draft) Written() (bytes int64, id codec.SnapshotID, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -51,8 +52,9 @@ func (d *Draft) end(info Info, err error) {
 	}
 }
 
-// Open opens the file for sending. A file that was opened before the snapshot was complete does not prevent its deletion, so open
-// it again then. Errors: that of the writer, and those of [Store.OpenRaw].
+// Open opens the file for sending. A file that was opened before the snapshot was complete does not
+// prevent its deletion, so open it again then. Errors: that of the writer, and those of
+// [Store.OpenRaw].
 func (d *Draft) Open() (*Raw, error) {
 	s := d.store
 	s.names.Lock() // the writer may be about to rename the file
@@ -80,9 +82,10 @@ func (d *Draft) Open() (*Raw, error) {
 	return raw, nil
 }
 
-// ReceiveDraft starts the transfer of a snapshot that its sender is still writing. It ends any other transfer, as [Store.Receive]
-// does. The footer is accepted only after [Receiver.Identify]. Until then the data is in a temporary file, which does not outlast
-// the receiver: without an ID, nothing could tell which snapshot it belongs to.
+// ReceiveDraft starts the transfer of a snapshot that its sender is still writing. It ends any
+// other transfer, as [Store.Receive] does. The footer is accepted only after [Receiver.Identify].
+// Until then the data is in a temporary file, which does not outlast the receiver: without an ID,
+// nothing could tell which snapshot it belongs to.
 //
 // Errors: an invalid log ID, [ErrClosed], and errors of the file system.
 func (s *Store) ReceiveDraft(log codec.LogID) (*Receiver, error) {
@@ -115,11 +118,12 @@ func (s *Store) ReceiveDraft(log codec.LogID) (*Receiver, error) {
 	return r, nil
 }
 
-// Identify gives a transfer from [Store.ReceiveDraft] the ID of the complete snapshot. It is then like one from [Store.Receive],
-// and can continue after an interruption. Identify must not run at the same time as the receiver's other methods.
+// Identify gives a transfer from [Store.ReceiveDraft] the ID of the complete snapshot. It is then
+// like one from [Store.Receive], and can continue after an interruption. Identify must not run at
+// the same time as the receiver's other methods.
 //
-// Any error ends the transfer and deletes its data: [codec.ErrCorrupt] if the data can't be the start of that snapshot,
-// [ErrClosed], and errors of the file system.
+// Any error ends the transfer and deletes its data: [codec.ErrCorrupt] if the data can't be the
+// start of that snapshot, [ErrClosed], and errors of the file system.
 func (r *Receiver) Identify(id codec.SnapshotID) error {
 	s := r.store
 	s.names.Lock()

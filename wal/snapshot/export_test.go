@@ -29,7 +29,8 @@ func exported(t testing.TB) (mem *vfs.Mem, s *Store, info Info, state []byte) {
 	return mem, s, info, state
 }
 
-// TestExport checks that an export survives a power failure, and can become a snapshot of another cluster.
+// TestExport checks that an export survives a power failure, and can become a snapshot of another
+// cluster.
 func TestExport(t *testing.T) {
 	t.Parallel()
 	mem, _, info, state := exported(t)
@@ -62,7 +63,8 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// TestExportRefused checks that an export overwrites nothing, and that damaged or missing snapshots can't be exported.
+// TestExportRefused checks that an export overwrites nothing, and that damaged or missing snapshots
+// can't be exported.
 func TestExportRefused(t *testing.T) {
 	t.Parallel()
 	mem, s, info, _ := exported(t)
@@ -100,7 +102,8 @@ func (o overtaken) ReadDir(name string) ([]string, error) {
 	return o.FS.ReadDir(name)
 }
 
-// TestTwoExportsIntoOneDirectory: both find the directory empty, and the loser spares the winner's files.
+// TestTwoExportsIntoOneDirectory: both find the directory empty, and the loser spares the winner's
+// files.
 func TestTwoExportsIntoOneDirectory(t *testing.T) {
 	t.Parallel()
 	mem, s, info, _ := exported(t)
@@ -118,7 +121,8 @@ func TestTwoExportsIntoOneDirectory(t *testing.T) {
 	}
 }
 
-// TestExportCut makes each operation fail, and cuts the power. An export is complete or does not exist.
+// TestExportCut makes each operation fail, and cuts the power. An export is complete or does not
+// exist.
 func TestExportCut(t *testing.T) {
 	t.Parallel()
 	for n := 1; ; n++ {

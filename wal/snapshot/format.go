@@ -21,22 +21,23 @@ const (
 	footerSize      = 68
 	footerHashed    = 32 // part of the footer that the hash covers, after the rest of the file
 
-	// fileSizeMin is the size of a file without sessions, state and membership, for a cluster name of one byte.
+	// fileSizeMin is the size of a file without sessions, state and membership, for a cluster name
+	// of one byte.
 	fileSizeMin = headerFixedSize + 1 + 26 + 4 + footerSize
 
 	flagStateless = 1 << 0
 
-	// SessionsBytesMax is the limit for sessions before 0.3. Nodes that need to receive a larger snapshot must run
-	// 0.3 or later.
+	// SessionsBytesMax is the limit for sessions before 0.3. Nodes that need to receive a larger
+	// snapshot must run 0.3 or later.
 	SessionsBytesMax = 1 << 30
-	// sessionsBytesLimit exceeds what any group can store, a million sessions of a gigabyte each, but fits in an int,
-	// because sessions are read into memory.
+	// sessionsBytesLimit exceeds what any group can store, a million sessions of a gigabyte each,
+	// but fits in an int, because sessions are read into memory.
 	sessionsBytesLimit = min(1<<52, math.MaxInt)
 )
 
-// header is the start of a file. Layout, little endian: magic "MLRS", version (2), flags (2), group (8), size of the
-// sessions (8), chunk size (4), size of the base (4), length of the cluster name (1), reserved zero (7), cluster name, base,
-// CRC32C of all before.
+// header is the start of a file. Layout, little endian: magic "MLRS", version (2), flags (2), group
+// (8), size of the sessions (8), chunk size (4), size of the base (4), length of the cluster name
+// (1), reserved zero (7), cluster name, base, CRC32C of all before.
 type header struct {
 	cluster       string
 	group         codec.GroupID
@@ -66,8 +67,8 @@ func (h *header) append(dst []byte) []byte {
 	return le.AppendUint32(dst, codec.Checksum(dst[start:]))
 }
 
-// headerSize returns the size of the header that src starts with, or [codec.ErrShort] if src is too short. The header is not
-// verified yet, apart from its limits.
+// headerSize returns the size of the header that src starts with, or [codec.ErrShort] if src is too
+// short. The header is not verified yet, apart from its limits.
 func headerSize(src []byte) (int, error) {
 	if len(src) < headerFixedSize {
 		return 0, codec.ErrShort
@@ -137,11 +138,12 @@ const (
 	chunkState    chunkKind = 2
 )
 
-// chunkHeader precedes the data of a chunk. Layout: kind (1), compression (1), reserved zero (2), stored size (4),
-// uncompressed size (4), CRC32C (4).
+// chunkHeader precedes the data of a chunk. Layout: kind (1), compression (1), reserved zero (2),
+// stored size (4), uncompressed size (4), CRC32C (4).
 //
-// The checksum covers these 12 bytes and the stored data, and continues that of the previous chunk, or of the header. A
-// chunk is therefore valid only at its place in its file, and an interrupted transfer can be verified as a prefix.
+// The checksum covers these 12 bytes and the stored data, and continues that of the previous chunk,
+// or of the header. A chunk is therefore valid only at its place in its file, and an interrupted
+// transfer can be verified as a prefix.
 type chunkHeader struct {
 	kind        chunkKind
 	compression codec.Compression
@@ -187,8 +189,8 @@ func parseChunkHeader(src []byte, chunkBytes int) (chunkHeader, error) {
 	return h, nil
 }
 
-// footer is the end of a file. Layout: magic "MLRE", reserved zero (4), size of the state (8), number of chunks (8), file
-// size (8), SHA-256 of all before (32), CRC32C of the footer (4).
+// footer is the end of a file. Layout: magic "MLRE", reserved zero (4), size of the state (8),
+// number of chunks (8), file size (8), SHA-256 of all before (32), CRC32C of the footer (4).
 type footer struct {
 	stateBytes int64
 	chunks     int64

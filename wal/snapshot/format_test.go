@@ -129,8 +129,8 @@ func damage(err error) bool {
 	return errors.Is(err, codec.ErrCorrupt) || errors.Is(err, codec.ErrVersion)
 }
 
-// TestFlippedBits flips bits in each byte of a file, and in the long form all of them. Reading and receiving it must fail.
-// Opening the store detects only damage to the header and footer.
+// TestFlippedBits flips bits in each byte of a file, and in the long form all of them. Reading and
+// receiving it must fail. Opening the store detects only damage to the header and footer.
 func TestFlippedBits(t *testing.T) {
 	t.Parallel()
 	for _, s := range samples() {

@@ -17,8 +17,9 @@ func (s *Store) nextTemp() string {
 	return fmt.Sprintf("%020d%s", s.temps, tempSuffix)
 }
 
-// retire deletes a snapshot that is no longer needed. If [Store.Free] should free its space gradually, retire only renames
-// it. Files with other hard links are always deleted at once, because truncating them would damage copies.
+// retire deletes a snapshot that is no longer needed. If [Store.Free] should free its space
+// gradually, retire only renames it. Files with other hard links are always deleted at once,
+// because truncating them would damage copies.
 func (s *Store) retire(name, why string) {
 	info, err := s.fs.Stat(s.path(name))
 	step := int64(s.cfg.FreeStepBytes)
@@ -47,9 +48,10 @@ func (s *Store) retire(name, why string) {
 // Leaving returns the number of deleted snapshots whose space [Store.Free] has not freed yet.
 func (s *Store) Leaving() int { return int(s.leaving.Load()) }
 
-// Free frees the space of one deleted snapshot, if there is any. It truncates the file by [Config].FreeStepBytes at a time
-// and calls pause after each step. If pause returns an error, or the disk needs the space, Free deletes the rest at once.
-// [Store.Close] deletes files for which Free was not called. Errors: that of pause, and errors of the file system.
+// Free frees the space of one deleted snapshot, if there is any. It truncates the file by
+// [Config].FreeStepBytes at a time and calls pause after each step. If pause returns an error, or
+// the disk needs the space, Free deletes the rest at once. [Store.Close] deletes files for which
+// Free was not called. Errors: that of pause, and errors of the file system.
 func (s *Store) Free(pause func(bytes int) error) error {
 	s.mu.Lock()
 	if len(s.toFree) == 0 {
@@ -95,8 +97,8 @@ func (s *Store) shrink(name string, pause func(bytes int) error) (err error) {
 	return err
 }
 
-// FreeDeleted frees the space of all snapshots that wait for [Store.Free] at once, and reports whether there were any. The next
-// Open deletes any that remain.
+// FreeDeleted frees the space of all snapshots that wait for [Store.Free] at once, and reports
+// whether there were any. The next Open deletes any that remain.
 func (s *Store) FreeDeleted() bool {
 	s.mu.Lock()
 	leaving := s.toFree
@@ -110,8 +112,9 @@ func (s *Store) FreeDeleted() bool {
 	return freed || len(leaving) > 0
 }
 
-// DeleteBefore deletes the oldest snapshot that ends before an index and is not in use, whatever [Config].Keep says. It returns
-// that snapshot, or false if there is none. It waits for no other call, so it may be used while one of them needs space.
+// DeleteBefore deletes the oldest snapshot that ends before an index and is not in use, whatever
+// [Config].Keep says. It returns that snapshot, or false if there is none. It waits for no other
+// call, so it may be used while one of them needs space.
 func (s *Store) DeleteBefore(index codec.Index) (Info, bool) {
 	s.mu.Lock()
 	var oldest *file

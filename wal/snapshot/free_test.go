@@ -29,7 +29,8 @@ func freeing(t *testing.T, fault *vfs.Fault) *Store {
 	return s
 }
 
-// TestFree checks that a deleted file is truncated step by step, with a sync after each, and then removed.
+// TestFree checks that a deleted file is truncated step by step, with a sync after each, and then
+// removed.
 func TestFree(t *testing.T) {
 	t.Parallel()
 	fault := vfs.NewFault(vfs.NewMem())
@@ -111,8 +112,8 @@ func TestFreeEnds(t *testing.T) {
 	}
 }
 
-// TestRemovedAtOnce checks that files are deleted at once if the disk is nearly full, if they have other hard links, and
-// when the store is closed.
+// TestRemovedAtOnce checks that files are deleted at once if the disk is nearly full, if they have
+// other hard links, and when the store is closed.
 func TestRemovedAtOnce(t *testing.T) {
 	t.Parallel()
 	fault := vfs.NewFault(vfs.NewMem())

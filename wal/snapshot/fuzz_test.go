@@ -79,8 +79,8 @@ func checkFooter(t *testing.T, src []byte) {
 	}
 }
 
-// FuzzChunks reads files with two arbitrary chunks and valid checksums. They are rejected, or contain as many bytes as they
-// state.
+// FuzzChunks reads files with two arbitrary chunks and valid checksums. They are rejected, or
+// contain as many bytes as they state.
 func FuzzChunks(f *testing.F) {
 	zstd := codec.Compress(nil, make([]byte, 900), codec.CompressionZstd)
 	s2 := codec.Compress(nil, make([]byte, ChunkBytesMin), codec.CompressionS2)

@@ -28,8 +28,8 @@ func (l *large) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestLargeState writes, sends, receives and reads a state of hundreds of chunks on the real disk. All allocations
-// together amount to a few chunks.
+// TestLargeState writes, sends, receives and reads a state of hundreds of chunks on the real disk.
+// All allocations together amount to a few chunks.
 func TestLargeState(t *testing.T) {
 	size := testenv.Pick[int64](48<<20, 300<<20)
 	if testing.Short() {

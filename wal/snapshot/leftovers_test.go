@@ -28,8 +28,8 @@ func touch(t *testing.T, fsys vfs.FS, dir string, names ...string) {
 	}
 }
 
-// Another program holds every file that the store wants to get rid of. The store works without touching them, and catches
-// up with the next snapshot.
+// Another program holds every file that the store wants to get rid of. The store works without
+// touching them, and catches up with the next snapshot.
 func TestRefusedHousekeeping(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()

@@ -1,7 +1,8 @@
 package snapshot
 
-// chanMutex is a mutex that can be held during disk I/O in tests with virtual time: the time of testing/synctest advances
-// while goroutines wait for a channel, but not while they wait for a sync.Mutex.
+// chanMutex is a mutex that can be held during disk I/O in tests with virtual time: the time of
+// testing/synctest advances while goroutines wait for a channel, but not while they wait for a
+// sync.Mutex.
 type chanMutex chan struct{}
 
 func newChanMutex() chanMutex { return make(chanMutex, 1) }

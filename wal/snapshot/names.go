@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// File names consist of numbers with leading zeros and a hash, so that listings are sorted, and nothing that a peer or a
-// user named can end up in a path. The store itself sorts by the content of the headers.
+// File names consist of numbers with leading zeros and a hash, so that listings are sorted, and
+// nothing that a peer or a user named can end up in a path. The store itself sorts by the content
+// of the headers.
 const (
 	snapshotSuffix = ".snapshot" // complete and durable
 	partSuffix     = ".part"     // interrupted transfer
@@ -21,14 +22,15 @@ const (
 	folderPerm = 0o700
 )
 
-// snapshotName returns the name of a complete snapshot. The hash distinguishes snapshots with the same log ID.
+// snapshotName returns the name of a complete snapshot. The hash distinguishes snapshots with the
+// same log ID.
 func snapshotName(id codec.SnapshotID) string {
 	return fmt.Sprintf("%020d-%020d-%020d-%x%s", id.Log.Index, id.Log.Leader.Term, id.Log.Leader.Node, id.Hash[:8],
 		snapshotSuffix)
 }
 
-// partName returns the name of an incomplete transfer. It contains the whole ID, so that data of two snapshots is never
-// mixed.
+// partName returns the name of an incomplete transfer. It contains the whole ID, so that data of
+// two snapshots is never mixed.
 func partName(id codec.SnapshotID) string {
 	return fmt.Sprintf("%020d-%020d-%020d-%020d-%v%s", id.Log.Index, id.Log.Leader.Term, id.Log.Leader.Node, id.Size,
 		id.Hash, partSuffix)

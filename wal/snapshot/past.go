@@ -10,12 +10,13 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// The .past file, next to the store's directory, stores the [codec.Past] of each snapshot. It is separate from the
-// snapshots, so that versions before 0.3 can still read those. It is overwritten in place, and a power failure may damage it; the
-// pasts are then unknown until SetPast is called again.
+// The .past file, next to the store's directory, stores the [codec.Past] of each snapshot. It is
+// separate from the snapshots, so that versions before 0.3 can still read those. It is overwritten
+// in place, and a power failure may damage it; the pasts are then unknown until SetPast is called
+// again.
 //
-// Layout, little endian: magic "MLRP", version (2), number of snapshots (2), for each snapshot: first bytes of its hash (8),
-// origin (8) and digest (8); CRC32C of all before.
+// Layout, little endian: magic "MLRP", version (2), number of snapshots (2), for each snapshot:
+// first bytes of its hash (8), origin (8) and digest (8); CRC32C of all before.
 const (
 	pastMagic     = "MLRP"
 	pastVersion   = 1
@@ -67,7 +68,8 @@ func (s *Store) loadPasts() {
 	}
 }
 
-// SetPast stores the [codec.Past] of a snapshot's last entry. Errors: [ErrNotHeld], and errors of the file system.
+// SetPast stores the [codec.Past] of a snapshot's last entry. Errors: [ErrNotHeld], and errors of
+// the file system.
 func (s *Store) SetPast(info Info, past codec.Past) error {
 	s.names.Lock()
 	defer s.names.Unlock()

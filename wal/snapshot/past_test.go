@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestPasts checks that pasts survive reopening, are deleted with their snapshots, and are unknown if their file is damaged.
+// TestPasts checks that pasts survive reopening, are deleted with their snapshots, and are unknown
+// if their file is damaged.
 func TestPasts(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())

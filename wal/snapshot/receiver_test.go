@@ -113,7 +113,8 @@ func TestPiecesInOrder(t *testing.T) {
 	}
 }
 
-// TestResume checks that a transfer continues with the valid data received so far, with and without a restart.
+// TestResume checks that a transfer continues with the valid data received so far, with and without
+// a restart.
 func TestResume(t *testing.T) {
 	t.Parallel()
 	o := offer(t, 9, 5000)
@@ -174,7 +175,8 @@ func TestResumeDamaged(t *testing.T) {
 	}
 }
 
-// TestAnotherSnapshot checks that a transfer of another snapshot replaces the active one without mixing their data.
+// TestAnotherSnapshot checks that a transfer of another snapshot replaces the active one without
+// mixing their data.
 func TestAnotherSnapshot(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())
@@ -260,8 +262,8 @@ func TestFalseOffers(t *testing.T) {
 	}
 }
 
-// TestHeldButDamaged offers a snapshot that the store has in a damaged file. The file is renamed, and the next transfer
-// starts from the beginning.
+// TestHeldButDamaged offers a snapshot that the store has in a damaged file. The file is renamed,
+// and the next transfer starts from the beginning.
 func TestHeldButDamaged(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -283,7 +285,8 @@ func TestHeldButDamaged(t *testing.T) {
 	finish(t, s, r, o)
 }
 
-// TestAbort checks that Abort deletes the received data, and that Close keeps it until there is a newer snapshot.
+// TestAbort checks that Abort deletes the received data, and that Close keeps it until there is a
+// newer snapshot.
 func TestAbort(t *testing.T) {
 	t.Parallel()
 	s, o := open(t, testConfig(vfs.NewMem())), offer(t, 9, 5000)
@@ -414,8 +417,8 @@ func (f heldFile) Sync() error {
 	return f.File.Sync()
 }
 
-// TestSyncOfReceivedFileBlocksNobody checks that snapshots can be written and read while a received file, possibly of
-// gigabytes, is synced.
+// TestSyncOfReceivedFileBlocksNobody checks that snapshots can be written and read while a received
+// file, possibly of gigabytes, is synced.
 func TestSyncOfReceivedFileBlocksNobody(t *testing.T) {
 	t.Parallel()
 	o := offer(t, 50, 20_000)

@@ -10,9 +10,9 @@ import (
 // copyBytes is how much of an interrupted transfer is copied at a time.
 const copyBytes = 1 << 20
 
-// renewPart replaces the file of an interrupted transfer, if there is one, by a durable copy. A sync
-// of the old file may have failed; see "Failed syncs" in package vfs. The caller holds names, and
-// verifies the copy afterwards.
+// renewPart replaces the file of an interrupted transfer, if there is one, by a durable copy. A
+// sync of the old file may have failed; see "Failed syncs" in package vfs. The caller holds names,
+// and verifies the copy afterwards.
 func (s *Store) renewPart(name string) error {
 	info, err := s.fs.Stat(s.path(name))
 	if errors.Is(err, os.ErrNotExist) {
@@ -55,7 +55,8 @@ func (s *Store) copyPart(to *unfinished, name string, info vfs.Info) (err error)
 	for end := info.Size; end > 0; {
 		at := (end - 1) / copyBytes * copyBytes
 
-		// The pages of a failed sync may be unreadable. They become a gap, where the verification ends.
+		// The pages of a failed sync may be unreadable. They become a gap, where the verification
+		// ends.
 		n, _ := from.ReadAt(buf[:end-at], at)
 		if shrinks {
 			if err := from.Truncate(at); err != nil {

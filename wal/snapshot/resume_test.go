@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// A transfer continues after a failed sync, with or without room for a second file. The power is cut at each step.
+// A transfer continues after a failed sync, with or without room for a second file. The power is
+// cut at each step.
 func TestResumeAfterAFailedSync(t *testing.T) {
 	t.Parallel()
 	for _, free := range []int64{10 << 30, 1} {

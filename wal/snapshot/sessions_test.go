@@ -29,8 +29,8 @@ func (s sessionsOf) WriteTo(w io.Writer) (int64, error) {
 	return int64(len(s.b)), s.err
 }
 
-// TestSessionsFromASource checks that Sessions and SessionsFrom give the same file, and that a table of another size than
-// announced is rejected.
+// TestSessionsFromASource checks that Sessions and SessionsFrom give the same file, and that a
+// table of another size than announced is rejected.
 func TestSessionsFromASource(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())
@@ -53,8 +53,8 @@ func TestSessionsFromASource(t *testing.T) {
 	}
 }
 
-// TestVerifyKeepsNoSessions checks that verifying a file does not keep its sessions in memory, and that reading it allocates
-// them once.
+// TestVerifyKeepsNoSessions checks that verifying a file does not keep its sessions in memory, and
+// that reading it allocates them once.
 func TestVerifyKeepsNoSessions(t *testing.T) {
 	cfg := testConfig(vfs.NewMem())
 	cfg.ChunkBytes = 64 << 10

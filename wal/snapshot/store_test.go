@@ -68,8 +68,8 @@ func TestMeta(t *testing.T) {
 	}
 }
 
-// TestNewestByNumber checks the order: index 9 is older than 10, of two leaders the later one is newer, and a snapshot with
-// a state precedes one without.
+// TestNewestByNumber checks the order: index 9 is older than 10, of two leaders the later one is
+// newer, and a snapshot with a state precedes one without.
 func TestNewestByNumber(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())
@@ -169,7 +169,8 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestOpenMovesAside checks that files with a damaged header or footer, or with the wrong name, are renamed.
+// TestOpenMovesAside checks that files with a damaged header or footer, or with the wrong name, are
+// renamed.
 func TestOpenMovesAside(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -214,7 +215,8 @@ func TestOpenMovesAside(t *testing.T) {
 	checkContent(t, again, good, nil, stateOf(1, 3000))
 }
 
-// TestDamageBetween damages a chunk. Verify and readers report it, and SetAside removes the snapshot.
+// TestDamageBetween damages a chunk. Verify and readers report it, and SetAside removes the
+// snapshot.
 func TestDamageBetween(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
@@ -250,7 +252,8 @@ func TestDamageBetween(t *testing.T) {
 	}
 }
 
-// TestForeignFiles checks that files of another cluster, group or version are rejected and not changed.
+// TestForeignFiles checks that files of another cluster, group or version are rejected and not
+// changed.
 func TestForeignFiles(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())
@@ -284,7 +287,8 @@ func TestForeignFiles(t *testing.T) {
 	}
 }
 
-// TestOpenSweeps checks that Open deletes unfinished files, keeps the newest incomplete transfer, and ignores unknown files.
+// TestOpenSweeps checks that Open deletes unfinished files, keeps the newest incomplete transfer,
+// and ignores unknown files.
 func TestOpenSweeps(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfs.NewMem())

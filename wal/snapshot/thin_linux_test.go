@@ -13,7 +13,8 @@ import (
 )
 
 // A part of a transfer fails to reach a thin volume whose pool is full. The transfer continues once
-// there is room, and its snapshot survives a reboot. Newer kernels than Linux 6.12 forgive more here.
+// there is room, and its snapshot survives a reboot. Newer kernels than Linux 6.12 forgive more
+// here.
 func TestFailedSyncOnAThinVolume(t *testing.T) {
 	disk, pool := disktest.NewThin(t, t.TempDir(), 32<<20)
 	p := newPlay(t, vfs.OS{})

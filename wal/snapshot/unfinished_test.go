@@ -47,8 +47,9 @@ func newest(index codec.Index) Meta {
 	return Meta{Base: codec.LogBase{ID: codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: index}}}
 }
 
-// TestSnapshotLeavesRoomForTheLog: a large snapshot fails before the disk is full, after it has used the space of files that matter less.
-// A small one may be what frees space, and is always tried.
+// TestSnapshotLeavesRoomForTheLog: a large snapshot fails before the disk is full, after it has
+// used the space of files that matter less. A small one may be what frees space, and is always
+// tried.
 func TestSnapshotLeavesRoomForTheLog(t *testing.T) {
 	t.Parallel()
 	spares := 2
@@ -88,8 +89,8 @@ func TestSnapshotLeavesRoomForTheLog(t *testing.T) {
 	}
 }
 
-// TestSnapshotsGiveWay: when the log needs the space, snapshots that are written, received or were interrupted are given up, and complete ones
-// stay.
+// TestSnapshotsGiveWay: when the log needs the space, snapshots that are written, received or were
+// interrupted are given up, and complete ones stay.
 func TestSnapshotsGiveWay(t *testing.T) {
 	t.Parallel()
 	s, _, mem := tight(t, nil)
@@ -162,7 +163,8 @@ func TestSnapshotsGiveWay(t *testing.T) {
 	}
 }
 
-// TestSpoolObeysTheRuleOfSnapshots: a temporary file leaves room for the log, says how much is missing, and gives way until it is complete.
+// TestSpoolObeysTheRuleOfSnapshots: a temporary file leaves room for the log, says how much is
+// missing, and gives way until it is complete.
 func TestSpoolObeysTheRuleOfSnapshots(t *testing.T) {
 	t.Parallel()
 	s, disk, mem := tight(t, func() bool { return false })

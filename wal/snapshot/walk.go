@@ -16,7 +16,8 @@ type element struct {
 	stored []byte      // data of a chunk; aliases the input
 }
 
-// walk verifies a file element by element. Writers, readers and receivers all use it, and so agree on the format.
+// walk verifies a file element by element. Writers, readers and receivers all use it, and so agree
+// on the format.
 //
 // Owner: its user.
 type walk struct {
@@ -26,7 +27,8 @@ type walk struct {
 	ended  bool // the footer was verified
 	chain  uint32
 	sha    *fileHash
-	// Invariant: pos bytes were verified. Their chunks contain sessions and state bytes, uncompressed.
+	// Invariant: pos bytes were verified. Their chunks contain sessions and state bytes,
+	// uncompressed.
 	pos             int64
 	chunks          int64
 	sessions, state int64
@@ -36,15 +38,16 @@ type walk struct {
 
 func newWalk() walk { return walk{sha: &fileHash{Hash: sha256.New()}} }
 
-// fileHash is the hash of a file up to and including the hashed part of its footer. That part follows from the rest of the file, so it
-// is added only once, however often a footer is verified: not every SHA-256 can be cloned.
+// fileHash is the hash of a file up to and including the hashed part of its footer. That part
+// follows from the rest of the file, so it is added only once, however often a footer is verified:
+// not every SHA-256 can be cloned.
 type fileHash struct {
 	hash.Hash
 	footer bool // the footer was added
 }
 
-// size returns the size of the element that src starts with, or [codec.ErrShort] if src is too short. The element is not
-// verified yet, apart from its limits.
+// size returns the size of the element that src starts with, or [codec.ErrShort] if src is too
+// short. The element is not verified yet, apart from its limits.
 func (w *walk) size(src []byte) (int, error) {
 	switch {
 	case w.ended:
@@ -151,7 +154,8 @@ func (w *walk) sum(part []byte) (out codec.SnapshotHash) {
 	return out
 }
 
-// fetch reads the next element of a file of the given size, without verifying it. It uses buf if that is large enough.
+// fetch reads the next element of a file of the given size, without verifying it. It uses buf if
+// that is large enough.
 func (w *walk) fetch(f vfs.File, size int64, buf []byte) ([]byte, error) {
 	n := headerFixedSize
 	if w.begun {

@@ -15,7 +15,8 @@ type Meta struct {
 	Base codec.LogBase
 	// Sessions is the encoded session table; nil if there is none.
 	Sessions []byte
-	// SessionsFrom, if not nil, writes the session table instead, so that it need not be in memory as a whole.
+	// SessionsFrom, if not nil, writes the session table instead, so that it need not be in memory
+	// as a whole.
 	SessionsFrom SessionsSource
 	// Stateless creates a file without state, for a state machine that persists its own.
 	Stateless bool
@@ -57,7 +58,8 @@ type Writer struct {
 	compressed []byte // the same, compressed
 }
 
-// Create starts a snapshot. Errors: an invalid base, too many bytes of sessions, [ErrClosed], and errors of the file system.
+// Create starts a snapshot. Errors: an invalid base, too many bytes of sessions, [ErrClosed], and
+// errors of the file system.
 func (s *Store) Create(meta Meta) (*Writer, error) {
 	sessions := meta.SessionsFrom
 	if sessions == nil {
@@ -127,8 +129,8 @@ func (m *Meta) validate(sessions int64) error {
 	return nil
 }
 
-// Write adds data to the state. After an error the file is deleted, and all further calls return the same error. Errors:
-// [ErrStateless], [ErrClosed], and errors of the file system.
+// Write adds data to the state. After an error the file is deleted, and all further calls return
+// the same error. Errors: [ErrStateless], [ErrClosed], and errors of the file system.
 func (w *Writer) Write(p []byte) (int, error) {
 	if w.err == nil && w.header.stateless && len(p) > 0 {
 		w.fail(ErrStateless)
@@ -202,9 +204,10 @@ func (w *Writer) fail(err error) {
 	w.store.remove(w.temp, "unfinished")
 }
 
-// Commit completes the snapshot, makes it durable, and adds it to the store, which deletes the oldest ones beyond
-// [Config].Keep. If the store already has the same snapshot, Commit replaces its file. After an error the new file is
-// deleted. Errors: that of an earlier Write, [ErrClosed], and errors of the file system.
+// Commit completes the snapshot, makes it durable, and adds it to the store, which deletes the
+// oldest ones beyond [Config].Keep. If the store already has the same snapshot, Commit replaces its
+// file. After an error the new file is deleted. Errors: that of an earlier Write, [ErrClosed], and
+// errors of the file system.
 func (w *Writer) Commit() (Info, error) {
 	w.flush(chunkState)
 	if w.err == nil {

@@ -5,22 +5,24 @@ import (
 	"slices"
 )
 
-// Crash describes how a simulated power failure treats data that was not synced. Probabilities apply to each block and each
-// name separately.
+// Crash describes how a simulated power failure treats data that was not synced. Probabilities
+// apply to each block and each name separately.
 type Crash struct {
 	Seed uint64
 	// KeepBlock is the probability that a block written since the last sync reached the disk.
 	KeepBlock float64
 	// TornBlock is the probability that only a first part of such a block did.
 	TornBlock float64
-	// KeepName is the probability that a name created, changed or removed since the last directory sync reached the disk in
-	// that form.
+	// KeepName is the probability that a name created, changed or removed since the last directory
+	// sync reached the disk in that form.
 	KeepName float64
-	// Garbage is the probability that a lost block beyond the old end of its file contains random data instead of zeros.
+	// Garbage is the probability that a lost block beyond the old end of its file contains random
+	// data instead of zeros.
 	Garbage float64
-	// DestroyPage is the probability that a page of [PageBytes] that was being written loses all its
-	// content, even the bytes that were durable. It then holds zeros, or random data with the probability
-	// Garbage. Disks without protection against power loss may do that. [RandomCrash] leaves it at 0.
+	// DestroyPage is the probability that a page of [PageBytes] that was being written loses all
+	// its content, even the bytes that were durable. It then holds zeros, or random data with the
+	// probability Garbage. Disks without protection against power loss may do that. [RandomCrash]
+	// leaves it at 0.
 	DestroyPage float64
 }
 
@@ -47,8 +49,8 @@ func RandomCrash(seed uint64) Crash {
 	return c
 }
 
-// Crash returns a copy of the file system as a power failure could leave it now. m is not changed. The result depends only
-// on the state of m and on c.
+// Crash returns a copy of the file system as a power failure could leave it now. m is not changed.
+// The result depends only on the state of m and on c.
 func (m *Mem) Crash(c Crash) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -106,7 +108,8 @@ func (s *crasher) names(n, out *memNode) {
 	}
 }
 
-// file decides about each block. The size is the synced one, the current one, or at a block boundary between them.
+// file decides about each block. The size is the synced one, the current one, or at a block
+// boundary between them.
 func (s *crasher) file(n *memNode) *memNode {
 	data := slices.Clone(n.disk)
 	if len(n.data) != len(n.disk) && len(n.dirty) > 0 {

@@ -46,21 +46,23 @@ type Effect uint8
 const (
 	// Fail returns the error without doing anything.
 	Fail Effect = iota
-	// Short writes the first half of the data, then returns the error. For other operations it is Fail.
+	// Short writes the first half of the data, then returns the error. For other operations it is
+	// Fail.
 	Short
 	// Ignore does nothing and reports success.
 	Ignore
-	// Drop makes a file's sync fail and loses the unsynced blocks. They can still be read, but no later
-	// sync writes them, even if they are written again, until [Reread], [Direct] I/O or a truncation
-	// drops them from the cache. Without [Mem] below, or for other operations, it is Fail.
+	// Drop makes a file's sync fail and loses the unsynced blocks. They can still be read, but no
+	// later sync writes them, even if they are written again, until [Reread], [Direct] I/O or a
+	// truncation drops them from the cache. Without [Mem] below, or for other operations, it is
+	// Fail.
 	Drop
-	// Stray writes the data to half the intended offset and reports success. At offset 0, and for other operations, it is
-	// Ignore.
+	// Stray writes the data to half the intended offset and reports success. At offset 0, and for
+	// other operations, it is Ignore.
 	Stray
 )
 
-// Fault wraps a file system and injects faults into selected operations. It counts them, so that a test can check that a
-// fault occurred. To simulate slow or hanging operations, use [Fault.Before].
+// Fault wraps a file system and injects faults into selected operations. It counts them, so that a
+// test can check that a fault occurred. To simulate slow or hanging operations, use [Fault.Before].
 //
 // Owner: none; mu guards everything, because a log and a test use it at the same time.
 type Fault struct {
@@ -84,15 +86,16 @@ type rule struct {
 // NewFault wraps a file system. Nothing fails until [Fault.Inject] or [Fault.InjectIf] is called.
 func NewFault(fsys FS) *Fault { return &Fault{fs: fsys} }
 
-// Inject makes the nth operation of a kind from now on fail with an effect, where 1 is the next one. err is the error
-// returned, if any.
+// Inject makes the nth operation of a kind from now on fail with an effect, where 1 is the next
+// one. err is the error returned, if any.
 func (f *Fault) Inject(op Op, nth int, effect Effect, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.rules = append(f.rules, rule{op: op, nth: f.counts[op] + nth, effect: effect, err: err})
 }
 
-// InjectIf injects a fault into each operation of a kind for which condition returns true. condition must not call f.
+// InjectIf injects a fault into each operation of a kind for which condition returns true.
+// condition must not call f.
 func (f *Fault) InjectIf(op Op, condition func() bool, effect Effect, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

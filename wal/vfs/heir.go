@@ -53,7 +53,8 @@ func (o *Owned) create(name string, flag int, perm fs.FileMode) (File, error) {
 		return f, nil
 	}
 
-	// A filter may end the process for chmod. Creating the file again sets all that the umask allows.
+	// A filter may end the process for chmod. Creating the file again sets all that the umask
+	// allows.
 	if err := errors.Join(f.Close(), o.OS.Remove(name)); err != nil {
 		return nil, err
 	}
@@ -121,8 +122,8 @@ func (o *Owned) modelFor(name string, made fs.FileInfo) fs.FileInfo {
 	return old
 }
 
-// fileOfUser returns a file of the user who runs the node in dir, or nil if that is root or unknown.
-// The directory itself does not tell, since a volume often belongs to root and a group.
+// fileOfUser returns a file of the user who runs the node in dir, or nil if that is root or
+// unknown. The directory itself does not tell, since a volume often belongs to root and a group.
 func fileOfUser(dir string) fs.FileInfo {
 	info := regularFile(filepath.Join(dir, datadir.Identity))
 	if info == nil { // as in a directory for snapshots

@@ -38,8 +38,9 @@ func TestLockForReadingKeepsWritersOut(t *testing.T) {
 	}
 }
 
-// NFS returns EBADF for an exclusive lock on a file that is not open for writing, which is impossible on a read-only mount.
-// Servers without a lock service, and some other file systems, reject all locks.
+// NFS returns EBADF for an exclusive lock on a file that is not open for writing, which is
+// impossible on a read-only mount. Servers without a lock service, and some other file systems,
+// reject all locks.
 func TestLockForReadingWhereNothingCanBeWritten(t *testing.T) {
 	folder := t.TempDir() // no user can open it for writing
 	for _, c := range []struct {

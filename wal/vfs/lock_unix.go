@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// Lock implements [FS] with flock, which the kernel releases when the process ends. It can also lock directories and
-// read-only files.
+// Lock implements [FS] with flock, which the kernel releases when the process ends. It can also
+// lock directories and read-only files.
 func (OS) Lock(name string, perm fs.FileMode) (io.Closer, error) {
 	f, _, err := openLock(name, os.O_CREATE|os.O_RDWR, perm)
 	if err != nil {
@@ -21,11 +21,12 @@ func (OS) Lock(name string, perm fs.FileMode) (io.Closer, error) {
 	return hold(f, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
 }
 
-// LockForReading locks a file for a process that will only read the directory. It creates nothing, and excludes the holder
-// of [OS.Lock] and vice versa.
+// LockForReading locks a file for a process that will only read the directory. It creates nothing,
+// and excludes the holder of [OS.Lock] and vice versa.
 //
-// On read-only storage it takes the strongest lock available: NFS grants an exclusive lock only for files open for writing,
-// and a read-only copy may be on a file system without locks, where no node can run either.
+// On read-only storage it takes the strongest lock available: NFS grants an exclusive lock only for
+// files open for writing, and a read-only copy may be on a file system without locks, where no node
+// can run either.
 func (OS) LockForReading(name string) (io.Closer, error) { return lockForReading(name, syscall.Flock) }
 
 func lockForReading(name string, flock func(fd, how int) error) (io.Closer, error) {
@@ -68,8 +69,8 @@ func hold(f *os.File, err error) (io.Closer, error) {
 
 type flock struct{ *os.File }
 
-// Close unlocks and closes the file. Closing alone is not enough, because a child process that is just starting holds a copy
-// of the descriptor.
+// Close unlocks and closes the file. Closing alone is not enough, because a child process that is
+// just starting holds a copy of the descriptor.
 func (f flock) Close() error {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
 	if err != nil {

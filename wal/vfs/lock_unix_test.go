@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// While a process starts another one, both have its descriptors, until the new program runs. Close must release the lock
-// even then.
+// While a process starts another one, both have its descriptors, until the new program runs. Close
+// must release the lock even then.
 func TestLockEndsWithCloseBesideAFork(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "LOCK")
 	l, err := OS{}.Lock(name, 0o600)

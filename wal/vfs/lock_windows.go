@@ -43,7 +43,8 @@ func lock(name string, disposition uint32) (io.Closer, error) {
 
 type fileLock struct{ file *os.File }
 
-// Close unlocks and closes the file. After closing alone, the system may take its time to unlock it.
+// Close unlocks and closes the file. After closing alone, the system may take its time to unlock
+// it.
 func (l fileLock) Close() error {
 	err := windows.UnlockFileEx(windows.Handle(l.file.Fd()), 0, 1, 0, lockedByte())
 	if err != nil {

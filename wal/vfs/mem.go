@@ -12,13 +12,15 @@ import (
 	"sync"
 )
 
-// BlockBytes is the unit in which [Mem] tracks writes. After a power failure a block is complete, missing, or torn. It is
-// the smallest sector size of disks.
+// BlockBytes is the unit in which [Mem] tracks writes. After a power failure a block is complete,
+// missing, or torn. It is the smallest sector size of disks.
 const BlockBytes = 512
 
-// Mem is a file system in memory. It tracks both the current state and the part of it that would survive a power failure.
+// Mem is a file system in memory. It tracks both the current state and the part of it that would
+// survive a power failure.
 //
-// Owner: none; mu guards everything, because a log's writer and reader and a test use it at the same time.
+// Owner: none; mu guards everything, because a log's writer and reader and a test use it at the
+// same time.
 type Mem struct {
 	mu       sync.Mutex
 	root     *memNode
@@ -26,8 +28,9 @@ type Mem struct {
 	volatile bool // nothing is durable, and only the current state is kept
 }
 
-// memNode is a file or directory. For a file, data is the current content, disk the durable one, and dirty the blocks that
-// differ. For a directory, names and diskName are the current and durable entries.
+// memNode is a file or directory. For a file, data is the current content, disk the durable one,
+// and dirty the blocks that differ. For a directory, names and diskName are the current and durable
+// entries.
 type memNode struct {
 	dir   bool
 	data  []byte
@@ -44,8 +47,8 @@ func NewMem() *Mem {
 	return &Mem{root: newMemDir(), locks: map[string]bool{}}
 }
 
-// NewVolatile returns an empty file system that loses everything in a [Mem.Crash]. It needs half the memory of [NewMem], and
-// is meant for nodes without a data directory.
+// NewVolatile returns an empty file system that loses everything in a [Mem.Crash]. It needs half
+// the memory of [NewMem], and is meant for nodes without a data directory.
 func NewVolatile() *Mem {
 	m := NewMem()
 	m.volatile = true

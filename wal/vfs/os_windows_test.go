@@ -48,7 +48,8 @@ func TestLockHoldsUnderOtherSpellings(t *testing.T) {
 	}
 }
 
-// This takes the place of the lock on a directory, which guards against a deleted lock file on Unix.
+// This takes the place of the lock on a directory, which guards against a deleted lock file on
+// Unix.
 func TestLockedFileCanBeCopiedButNotDeleted(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "LOCK")
 	lock, err := OS{}.Lock(name, 0o600)

@@ -13,12 +13,13 @@ import (
 	"time"
 )
 
-// Owned is the real file system with checks for the data directory of a node, to which other users may be able to write.
-// Below this directory it does not follow symbolic links, which could make the node overwrite other files. The directory
-// itself may be a link, as mounted volumes often are. Paths outside it are handled by [OS].
+// Owned is the real file system with checks for the data directory of a node, to which other users
+// may be able to write. Below this directory it does not follow symbolic links, which could make
+// the node overwrite other files. The directory itself may be a link, as mounted volumes often are.
+// Paths outside it are handled by [OS].
 //
-// Lock and Mkdir reject a directory that belongs to another user. Lock also logs a warning if other users can read or change
-// the files.
+// Lock and Mkdir reject a directory that belongs to another user. Lock also logs a warning if other
+// users can read or change the files.
 //
 // Files and directories that root creates here go to the owner of the node's files. A file
 // NAME.TEMP gets the owner, group and mode of NAME, which it will replace. Under a seccomp filter
@@ -37,7 +38,8 @@ type Owned struct {
 	warnedOfRoot sync.Once
 }
 
-// NewOwned returns the file system for dir, which need not exist yet. logger receives the warnings and may be nil.
+// NewOwned returns the file system for dir, which need not exist yet. logger receives the warnings
+// and may be nil.
 func NewOwned(dir string, logger *slog.Logger) *Owned {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
@@ -45,8 +47,9 @@ func NewOwned(dir string, logger *slog.Logger) *Owned {
 	return &Owned{dir: filepath.Clean(dir), logger: logger}
 }
 
-// Inherit is for a program of root that prepares the directory for another user: all that it makes there will belong to the owner of the directory
-// or of the one above. If that is root, it takes the owner of a directory that the same user has, if one is given.
+// Inherit is for a program of root that prepares the directory for another user: all that it makes
+// there will belong to the owner of the directory or of the one above. If that is root, it takes
+// the owner of a directory that the same user has, if one is given.
 func (o *Owned) Inherit(like string) {
 	above := filepath.Dir(o.dir)
 	for _, err := os.Stat(above); errors.Is(err, fs.ErrNotExist) && filepath.Dir(above) != above; _, err = os.Stat(above) {
@@ -76,7 +79,8 @@ func IsOS(fsys FS) bool {
 	return false
 }
 
-// below returns the path elements below the directory, or nil if there are none or the path is outside.
+// below returns the path elements below the directory, or nil if there are none or the path is
+// outside.
 func (o *Owned) below(name string) []string {
 	rel, err := filepath.Rel(o.dir, name)
 	if err != nil || rel == "." || !filepath.IsLocal(rel) {
@@ -102,8 +106,8 @@ func (o *Owned) rejectLinks(op, name string) error {
 	return nil
 }
 
-// OpenFile implements [FS]. If the file is to be truncated and has other hard links, for example in a backup, it creates a
-// new file and leaves the old content to those.
+// OpenFile implements [FS]. If the file is to be truncated and has other hard links, for example in
+// a backup, it creates a new file and leaves the old content to those.
 func (o *Owned) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	if err := o.rejectLinks("open", name); err != nil {
 		return nil, err
@@ -138,7 +142,8 @@ func (o *Owned) Stat(name string) (Info, error) {
 	return o.OS.Stat(name)
 }
 
-// Mkdir implements [FS]. It checks the owner too, because some callers create directories without taking the lock.
+// Mkdir implements [FS]. It checks the owner too, because some callers create directories without
+// taking the lock.
 func (o *Owned) Mkdir(name string, perm fs.FileMode) error {
 	err := o.rejectLinks("make", name)
 	if err == nil && o.below(name) != nil {
@@ -181,7 +186,8 @@ func (o *Owned) SyncDir(name string) error {
 	return o.OS.SyncDir(name)
 }
 
-// lockWaitMax is how long Lock waits for a process that was killed: the kernel first frees its memory, and then its locks.
+// lockWaitMax is how long Lock waits for a process that was killed: the kernel first frees its
+// memory, and then its locks.
 const lockWaitMax = 2 * time.Second
 
 // Lock implements [FS], but waits for lockWaitMax.
@@ -222,8 +228,9 @@ func (o *Owned) foreign(info fs.FileInfo) error {
 		o.dir, owner, os.Geteuid(), fs.ErrPermission)
 }
 
-// checkOwner returns an error if the directory belongs to another user. Root is accepted, since it has access anyway. So is
-// the owner that new files get here: some network file systems assign all files to one user.
+// checkOwner returns an error if the directory belongs to another user. Root is accepted, since it
+// has access anyway. So is the owner that new files get here: some network file systems assign all
+// files to one user.
 func (o *Owned) checkOwner() error {
 	info, err := os.Stat(o.dir)
 	if err != nil {
@@ -257,15 +264,15 @@ func (o *Owned) ownerOfNew() (int, error) {
 	return owner, nil
 }
 
-// Permissions that other users should not have. Group members may read, because an administrator must have put them in the
-// group.
+// Permissions that other users should not have. Group members may read, because an administrator
+// must have put them in the group.
 const (
 	looseWrite = 0o022
 	looseRead  = 0o004
 )
 
-// warn logs the first file or directory that other users can read or change. It is only a warning, because Kubernetes
-// creates volumes that a group can write to.
+// warn logs the first file or directory that other users can read or change. It is only a warning,
+// because Kubernetes creates volumes that a group can write to.
 func (o *Owned) warn() {
 	info, err := os.Stat(o.dir)
 	if err != nil || info.Mode().Perm()&0o077 == 0 {
@@ -297,9 +304,9 @@ func (o *Owned) warn() {
 	})
 }
 
-// CheckPrivate returns an error if other users can read or change a file that should be secret, such as a private key. It
-// returns nil if the system has no permissions. If root owns the file, its group may read it, which is how services usually
-// get access to their keys.
+// CheckPrivate returns an error if other users can read or change a file that should be secret,
+// such as a private key. It returns nil if the system has no permissions. If root owns the file,
+// its group may read it, which is how services usually get access to their keys.
 func CheckPrivate(name string) error {
 	info, err := os.Stat(name)
 	if err != nil {

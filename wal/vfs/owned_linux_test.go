@@ -19,7 +19,8 @@ import (
 // ownedDir is the environment variable with the directory that a child process locks.
 const ownedDir = "MILLRACE_TEST_OWNED_DIR"
 
-// TestVolumesOfContainers checks which directories are accepted by a process that is not root, or only root in a container.
+// TestVolumesOfContainers checks which directories are accepted by a process that is not root, or
+// only root in a container.
 func TestVolumesOfContainers(t *testing.T) {
 	if dir := os.Getenv(ownedDir); dir != "" {
 		lock, err := NewOwned(dir, slog.New(slog.NewTextHandler(os.Stdout, nil))).Lock(filepath.Join(dir, "LOCK"), 0o600)

@@ -30,11 +30,12 @@ func sameGroup(a, b fs.FileInfo) bool {
 	return a.Sys().(*syscall.Stat_t).Gid == b.Sys().(*syscall.Stat_t).Gid
 }
 
-// nobody is the owner that Linux reports for files of users that do not exist in this user namespace.
+// nobody is the owner that Linux reports for files of users that do not exist in this user
+// namespace.
 const nobody = 65534
 
-// outsideContainer reports whether a user ID stands for a user outside this container. The host can access the container's files
-// anyway.
+// outsideContainer reports whether a user ID stands for a user outside this container. The host can
+// access the container's files anyway.
 func outsideContainer(user int) bool {
 	if user != nobody {
 		return false

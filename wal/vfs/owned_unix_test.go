@@ -66,7 +66,8 @@ func TestPlantedLinks(t *testing.T) {
 	}
 }
 
-// TestDirectoryBehindALink checks that the directory itself can be a link, as mounted volumes often are.
+// TestDirectoryBehindALink checks that the directory itself can be a link, as mounted volumes often
+// are.
 func TestDirectoryBehindALink(t *testing.T) {
 	_, dir, _ := owned(t)
 	link := filepath.Join(t.TempDir(), "volume")
@@ -99,7 +100,8 @@ func TestHardLinks(t *testing.T) {
 	}
 }
 
-// TestLoosePermissions checks that there is one warning, and no error, if other users can read or change files.
+// TestLoosePermissions checks that there is one warning, and no error, if other users can read or
+// change files.
 func TestLoosePermissions(t *testing.T) {
 	for _, c := range []struct {
 		dir, file fs.FileMode
@@ -156,7 +158,8 @@ func TestLockOfADyingProcess(t *testing.T) {
 	check(t, lock.Close())
 }
 
-// TestInherit: what root makes belongs to the owner of the directory, else of the one above, else of a similar one.
+// TestInherit: what root makes belongs to the owner of the directory, else of the one above, else
+// of a similar one.
 func TestInherit(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// RemoveDir deletes a directory and the files in it, durably. A missing directory is no error. It must not contain other
-// directories.
+// RemoveDir deletes a directory and the files in it, durably. A missing directory is no error. It
+// must not contain other directories.
 func RemoveDir(fsys FS, name string) error {
 	files, err := fsys.ReadDir(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -6,8 +6,9 @@ import (
 	"io/fs"
 )
 
-// Flip flips the bits of mask in one byte of a file, both in its current and in its durable content. The error wraps
-// [fs.ErrNotExist] if name is not a file, and [io.EOF] if the offset is beyond its end.
+// Flip flips the bits of mask in one byte of a file, both in its current and in its durable
+// content. The error wraps [fs.ErrNotExist] if name is not a file, and [io.EOF] if the offset is
+// beyond its end.
 func (m *Mem) Flip(name string, offset int64, mask byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -36,7 +36,8 @@ func contents(t *testing.T, fsys FS, name string) string {
 	return string(b)
 }
 
-// TestFlipDamagesDurableData checks that a flipped bit is visible at once and survives a power failure.
+// TestFlipDamagesDurableData checks that a flipped bit is visible at once and survives a power
+// failure.
 func TestFlipDamagesDurableData(t *testing.T) {
 	m := NewMem()
 	f := writeSynced(t, m, "/a", "damage")
@@ -59,7 +60,8 @@ func TestFlipDamagesDurableData(t *testing.T) {
 	}
 }
 
-// TestStrayWriteLandsElsewhere checks that a stray write reports success and writes to half the offset.
+// TestStrayWriteLandsElsewhere checks that a stray write reports success and writes to half the
+// offset.
 func TestStrayWriteLandsElsewhere(t *testing.T) {
 	f := NewFault(NewMem())
 	file := writeSynced(t, f, "/a", "0123456789")

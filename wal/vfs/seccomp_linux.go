@@ -8,8 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// filtered reports whether the process may have a seccomp filter. That can end it for a call that it does not list,
-// and most filters don't list io_uring. It only reads a file, which every filter for this program allows.
+// filtered reports whether the process may have a seccomp filter. That can end it for a call that
+// it does not list, and most filters don't list io_uring. It only reads a file, which every filter
+// for this program allows.
 func filtered() bool {
 	if filterFound.Load() {
 		return true
@@ -28,8 +29,8 @@ func filtered() bool {
 // filterFound is set once [filtered] has found a filter, which a process can never lose.
 var filterFound atomic.Bool
 
-// filteredNow is like filtered, but fast enough for each request. It is for a process that had no filter before. One
-// that is installed later must allow prctl, which Go's runtime calls too.
+// filteredNow is like filtered, but fast enough for each request. It is for a process that had no
+// filter before. One that is installed later must allow prctl, which Go's runtime calls too.
 func filteredNow() bool {
 	mode, _, errno := unix.RawSyscall(unix.SYS_PRCTL, unix.PR_GET_SECCOMP, 0, 0)
 	return errno != unix.EINVAL && (errno != 0 || mode != 0) // EINVAL: the kernel has no seccomp

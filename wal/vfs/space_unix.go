@@ -9,8 +9,9 @@ import (
 	"syscall"
 )
 
-// FreeBytes returns the space in bytes that unprivileged users can still write to the disk of a directory.
-// It returns [errors.ErrUnsupported] for a volume that reports no size, as many FUSE file systems do.
+// FreeBytes returns the space in bytes that unprivileged users can still write to the disk of a
+// directory. It returns [errors.ErrUnsupported] for a volume that reports no size, as many FUSE
+// file systems do.
 func (OS) FreeBytes(dir string) (int64, error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {

@@ -116,7 +116,8 @@ func TestFailedSyncIsNotRepeated(t *testing.T) {
 	}
 }
 
-// TestSyncerBesideEndingThreads: the kernel cancels the requests of a thread that ends, which is no failed sync.
+// TestSyncerBesideEndingThreads: the kernel cancels the requests of a thread that ends, which is no
+// failed sync.
 func TestSyncerBesideEndingThreads(t *testing.T) {
 	s, f := openSyncer(t), openFile(t, filepath.Join(t.TempDir(), "file"))
 	for i := range 200 {
@@ -128,7 +129,8 @@ func TestSyncerBesideEndingThreads(t *testing.T) {
 	}
 }
 
-// TestSyncerUnderSeccomp: a process that would be killed for io_uring does not try it, even if it had a ring before.
+// TestSyncerUnderSeccomp: a process that would be killed for io_uring does not try it, even if it
+// had a ring before.
 func TestSyncerUnderSeccomp(t *testing.T) {
 	const child = "MILLRACE_TEST_SECCOMP"
 	if os.Getenv(child) == "" {
@@ -208,7 +210,8 @@ func TestSyncerOverwrites(t *testing.T) {
 	}
 }
 
-// TestRingsDoNotShareOneWorker: otherwise a request on a hung disk holds up all rings of its thread.
+// TestRingsDoNotShareOneWorker: otherwise a request on a hung disk holds up all rings of its
+// thread.
 func TestRingsDoNotShareOneWorker(t *testing.T) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

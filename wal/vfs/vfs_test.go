@@ -203,8 +203,8 @@ func TestCrashLosesOnlyUnsyncedData(t *testing.T) {
 	}
 }
 
-// Over many seeds, every outcome occurs: blocks that are kept, lost, torn or garbage, and each choice of sizes and names.
-// The same seed gives the same result.
+// Over many seeds, every outcome occurs: blocks that are kept, lost, torn or garbage, and each
+// choice of sizes and names. The same seed gives the same result.
 func TestCrashOutcomes(t *testing.T) {
 	m := NewMem()
 	f := write(t, m, "f", 0, bytes.Repeat([]byte{1}, 4*BlockBytes))
@@ -311,7 +311,8 @@ func TestMkdirAllIsDurable(t *testing.T) {
 	}
 }
 
-// TestVolatile checks that a volatile file system keeps synced files until a power failure, and works after it.
+// TestVolatile checks that a volatile file system keeps synced files until a power failure, and
+// works after it.
 func TestVolatile(t *testing.T) {
 	m := NewVolatile()
 	f := writeSynced(t, m, "/file", "text")

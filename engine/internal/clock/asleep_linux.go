@@ -6,10 +6,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asleep returns how long the machine was suspended since its start: CLOCK_BOOTTIME counts that time, CLOCK_MONOTONIC does not.
+// asleep returns how long the machine was suspended since its start: CLOCK_BOOTTIME counts that
+// time, CLOCK_MONOTONIC does not.
 func asleep() time.Duration { return accurately(readAsleep) }
 
-// readAsleep also returns how long it took. The time between its two system calls is missing in the result.
+// readAsleep also returns how long it took. The time between its two system calls is missing in the
+// result.
 func readAsleep() (slept, took time.Duration) {
 	began := time.Now()
 	var boot, monotonic unix.Timespec
@@ -19,11 +21,12 @@ func readAsleep() (slept, took time.Duration) {
 	return time.Duration(boot.Nano() - monotonic.Nano()), time.Since(began)
 }
 
-// accurateTries is how often a slow reading is repeated. One try in thousands is interrupted, but system calls of a process that is
-// traced may always be slow, and the node's loop waits.
+// accurateTries is how often a slow reading is repeated. One try in thousands is interrupted, but
+// system calls of a process that is traced may always be slow, and the node's loop waits.
 const accurateTries = 16
 
-// accurately repeats a reading until it took less than half of sleepLeast. If none does, the greatest one is the best.
+// accurately repeats a reading until it took less than half of sleepLeast. If none does, the
+// greatest one is the best.
 func accurately(read func() (slept, took time.Duration)) (most time.Duration) {
 	for range accurateTries {
 		slept, took := read()

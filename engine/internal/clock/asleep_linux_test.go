@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestSlowClockDoesNotStopTheNode: the loop once read the clocks until they were fast enough, which they may never be under strace.
+// TestSlowClockDoesNotStopTheNode: the loop once read the clocks until they were fast enough, which
+// they may never be under strace.
 func TestSlowClockDoesNotStopTheNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {

@@ -7,14 +7,16 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// Clock is a node's time. It begins at 0, never goes back, and counts the time for which the machine was suspended, if the
-// system can tell. Go's monotonic clock may not, as on Linux, but a lease must end in time: another node can be elected while
-// this machine is suspended.
+// Clock is a node's time. It begins at 0, never goes back, and counts the time for which the
+// machine was suspended, if the system can tell. Go's monotonic clock may not, as on Linux, but a
+// lease must end in time: another node can be elected while this machine is suspended.
 //
-// Asking the system each time would be too slow. The wall clock counts that time, too, so the system is asked only when the
-// wall clock has moved against Go's clock, because of a suspension or because it was set.
+// Asking the system each time would be too slow. The wall clock counts that time, too, so the
+// system is asked only when the wall clock has moved against Go's clock, because of a suspension or
+// because it was set.
 //
-// No time passes on a virtual machine while it is paused or migrated, and nothing inside it can tell.
+// No time passes on a virtual machine while it is paused or migrated, and nothing inside it can
+// tell.
 type Clock struct {
 	start  time.Time
 	asleep func() time.Duration // how long the machine was suspended since its start, accurate to sleepLeast
@@ -52,8 +54,8 @@ func (c *Clock) Now() consensus.Instant {
 	return consensus.Instant(passed) + consensus.Instant(c.slept.Load())
 }
 
-// Wall returns the time of day in milliseconds since 1970. With the program's own clock, that is when the node was opened and what has passed by
-// that clock since then.
+// Wall returns the time of day in milliseconds since 1970. With the program's own clock, that is
+// when the node was opened and what has passed by that clock since then.
 func (c *Clock) Wall() int64 {
 	if c.other != nil {
 		return c.start.Add(c.other() - c.began).UnixMilli()
@@ -72,7 +74,8 @@ func (c *Clock) ask() {
 	}
 }
 
-// Sleep makes the clock believe that the machine was suspended, for tests. Go's clock doesn't count that time, and the wall clock gains as much.
+// Sleep makes the clock believe that the machine was suspended, for tests. Go's clock doesn't count
+// that time, and the wall clock gains as much.
 func (c *Clock) Sleep(d time.Duration) {
 	before := c.asleep()
 	c.asleep = func() time.Duration { return before + d }

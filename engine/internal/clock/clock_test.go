@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestClockNeverGoesBack: neither when the wall clock is set, nor when the system's answers are inaccurate, which doesn't count
-// as a suspension.
+// TestClockNeverGoesBack: neither when the wall clock is set, nor when the system's answers are
+// inaccurate, which doesn't count as a suspension.
 func TestClockNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	slept := time.Duration(0)

@@ -1,3 +1,3 @@
-// Package clock is the time of a node: Go's clock, corrected by how long the machine was asleep, where the system says so. Timeouts and
-// leases of package consensus count in it.
+// Package clock is the time of a node: Go's clock, corrected by how long the machine was asleep,
+// where the system says so. Timeouts and leases of package consensus count in it.
 package clock

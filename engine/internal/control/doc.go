@@ -1,4 +1,5 @@
-// Package control defines the messages that nodes exchange beside those of Raft, and their encoding. It is pure.
+// Package control defines the messages that nodes exchange beside those of Raft, and their
+// encoding. It is pure.
 //
 //	message        from, to                    when                                   what the receiver does
 //	Digest         any node, a peer            before a stream of entries or a        compares it with its own, and rejects the
@@ -53,12 +54,14 @@
 // out of date, the broken connection makes the sender ask for the level again. Despite their name,
 // these messages don't all use the control stream.
 //
-// [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica handles StateCheck, AddressHint,
-// ApplyProbe, TraceContext, Withdraw, MemberData, the two about clocks and the three about removals, and package peers the rest.
+// [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica
+// handles StateCheck, AddressHint, ApplyProbe, TraceContext, Withdraw, MemberData, the two about
+// clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //
 //   - messages.go: a struct for each message
-//   - v1.go: their encoding in protocol v1, which borrows the fields of Raft's messages; no other file knows how
+//   - v1.go: their encoding in protocol v1, which borrows the fields of Raft's messages; no other
+//     file knows how
 //   - v2.go: the encoding of messages that have a kind of their own
 package control

@@ -36,7 +36,8 @@ func bytesOf(p *codec.Packet) []byte {
 	return append(codec.AppendMessage(nil, &p.Message, len(p.Body())), p.Body()...)
 }
 
-// TestGolden: each sample in testdata/v1.golden was sent by version 0.4. It must keep its meaning, its bytes and its stream.
+// TestGolden: each sample in testdata/v1.golden was sent by version 0.4. It must keep its meaning,
+// its bytes and its stream.
 func TestGolden(t *testing.T) {
 	t.Parallel()
 	file, err := os.ReadFile("testdata/v1.golden")
@@ -86,7 +87,8 @@ func TestUnknownMessagesAreIgnored(t *testing.T) {
 	}
 }
 
-// TestMessagesOfNewerLevels checks their meaning, and that only Announce can reach a node of level 1.
+// TestMessagesOfNewerLevels checks their meaning, and that only Announce can reach a node of
+// level 1.
 func TestMessagesOfNewerLevels(t *testing.T) {
 	t.Parallel()
 	leader := codec.LeaderID{Term: 7, Node: 3}

@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// From level 2 on, each message has a kind of its own in package codec, and is sent only to peers that have announced that level.
-// [codec.Message] documents their fields.
+// From level 2 on, each message has a kind of its own in package codec, and is sent only to peers
+// that have announced that level. [codec.Message] documents their fields.
 
 func decodeV2(p *codec.Packet) Message {
 	m := &p.Message

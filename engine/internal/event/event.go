@@ -21,7 +21,8 @@ type Hub[E any] struct {
 	ended   error
 }
 
-// Stream has the events that one subscriber has not read yet. Its methods may be called from any goroutine.
+// Stream has the events that one subscriber has not read yet. Its methods may be called from any
+// goroutine.
 type Stream[E any] struct {
 	hub      *Hub[E]
 	wanted   func(E) bool
@@ -29,7 +30,8 @@ type Stream[E any] struct {
 	queueMax int
 	ready    chan struct{} // capacity 1; signals a change
 
-	// mu guards the fields below. A mutex, because goroutines of the node add events and callers take them.
+	// mu guards the fields below. A mutex, because goroutines of the node add events and callers
+	// take them.
 	mu      sync.Mutex
 	queue   []E // oldest first, at most queueMax
 	minors  int // how many of them are minor
@@ -37,8 +39,8 @@ type Stream[E any] struct {
 	ended   error // set once no more events will come
 }
 
-// Subscribe returns a stream of the future events that are wanted. If queueMax of them are waiting, each new one replaces the oldest minor one,
-// or else the oldest.
+// Subscribe returns a stream of the future events that are wanted. If queueMax of them are waiting,
+// each new one replaces the oldest minor one, or else the oldest.
 func (h *Hub[E]) Subscribe(queueMax int, wanted, minor func(E) bool) *Stream[E] {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -72,7 +74,8 @@ func (h *Hub[E]) End(err error) {
 	}
 }
 
-// Next waits for the next event. Errors: the context's; why there will be no more events, once all were read.
+// Next waits for the next event. Errors: the context's; why there will be no more events, once all
+// were read.
 func (s *Stream[E]) Next(ctx context.Context) (E, error) {
 	for {
 		e, waiting, err := s.dequeue()
@@ -90,7 +93,8 @@ func (s *Stream[E]) Next(ctx context.Context) (E, error) {
 	}
 }
 
-// dequeue removes and returns the oldest event, and how many were waiting, or returns why there will be none.
+// dequeue removes and returns the oldest event, and how many were waiting, or returns why there
+// will be none.
 func (s *Stream[E]) dequeue() (e E, waiting int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,7 +122,8 @@ func (s *Stream[E]) put(e E) {
 	s.signal()
 }
 
-// remove removes and returns an event. The lock is held. The first one is removed without moving the others.
+// remove removes and returns an event. The lock is held. The first one is removed without moving
+// the others.
 func (s *Stream[E]) remove(i int) E {
 	e := s.queue[i]
 	if s.minor(e) {

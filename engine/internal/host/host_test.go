@@ -46,7 +46,8 @@ func open(t *testing.T, n *Network, group codec.GroupID, peers ...codec.Node) *m
 	return m
 }
 
-// Each group gets its own packets, in order, and all hear of lost connections. A closed one hears nothing.
+// Each group gets its own packets, in order, and all hear of lost connections. A closed one hears
+// nothing.
 func TestPacketsReachTheirGroup(t *testing.T) {
 	t.Parallel()
 	w := &wire{}

@@ -8,15 +8,17 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// unflushedBytesMax is what one group's leader may propose before the log has made it durable. Writes of other groups wait for that, on
-// this disk and on those of the followers. Beside a group that writes 100 MB/s, a write took 5 ms with this limit and 48 ms with 4 MiB. The
-// busy group was 2 to 8 % slower.
+// unflushedBytesMax is what one group's leader may propose before the log has made it durable.
+// Writes of other groups wait for that, on this disk and on those of the followers. Beside a group
+// that writes 100 MB/s, a write took 5 ms with this limit and 48 ms with 4 MiB. The busy group was
+// 2 to 8 % slower.
 const unflushedBytesMax = 512 << 10
 
 // uncommittedStep is half of the smallest admission window, so that even many of those add up.
 const uncommittedStep = 4 << 10
 
-// Limits are the limits in bytes that the groups of a host share. A group may hold as much of each as is still free.
+// Limits are the limits in bytes that the groups of a host share. A group may hold as much of each
+// as is still free.
 type Limits struct {
 	intake, receive, unapplied, forwarded, taken, uncommitted, unpacked *share.Limit
 	writes                                                              atomic.Uint64
@@ -43,7 +45,8 @@ type Parts struct {
 	replica.Shared
 }
 
-// Group returns the parts of a group that is being opened. The group gives everything back when it ends.
+// Group returns the parts of a group that is being opened. The group gives everything back when it
+// ends.
 func (l *Limits) Group() Parts {
 	return Parts{
 		Intake:  l.intake.Part(),

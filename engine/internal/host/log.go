@@ -96,8 +96,8 @@ func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.Gro
 	return group, state, err
 }
 
-// Close implements [pipeline.Log]. It makes everything that the group has submitted durable, and leaves the shared log open, so that
-// the group can be opened again.
+// Close implements [pipeline.Log]. It makes everything that the group has submitted durable, and
+// leaves the shared log open, so that the group can be opened again.
 func (l *Log) Close() error {
 	group := l.group
 	l.group = nil

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Outbox collects the packets of several groups, so that those for the same peer go out in one write.
+// Outbox collects the packets of several groups, so that those for the same peer go out in one
+// write.
 //
 // Owner: one worker of the host.
 type Outbox struct {

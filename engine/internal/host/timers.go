@@ -10,13 +10,15 @@ import (
 
 // Timers wakes any number of members at their deadlines, with one timer of the runtime for all.
 //
-// A deadline that is further away than the grid is rounded up to it, so that heartbeats of many groups fall together. A member that
-// postpones its deadline, as followers do at each heartbeat, changes nothing here: the old entry finds the new deadline when it is due.
+// A deadline that is further away than the grid is rounded up to it, so that heartbeats of many
+// groups fall together. A member that postpones its deadline, as followers do at each heartbeat,
+// changes nothing here: the old entry finds the new deadline when it is due.
 type Timers struct {
 	now  func() time.Duration
 	grid time.Duration
 
-	// mu guards the heap. There is no owner: members set their deadlines independently of each other.
+	// mu guards the heap. There is no owner: members set their deadlines independently of each
+	// other.
 	mu    sync.Mutex
 	heap  entries
 	timer *time.Timer

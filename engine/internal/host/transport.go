@@ -14,12 +14,14 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Network is a transport that several groups share. [Network.Group] returns the transport of one of them.
+// Network is a transport that several groups share. [Network.Group] returns the transport of one of
+// them.
 type Network struct {
 	shared  pipeline.Transport
 	members sync.Map // from codec.GroupID to *Transport
 	strays  atomic.Uint64
-	// Stray receives a packet for a group that is not open here. It may be nil. Set it before Start.
+	// Stray receives a packet for a group that is not open here. It may be nil. Set it before
+	// Start.
 	Stray func(*codec.Packet)
 
 	// mu guards told. There is no owner: groups are given new peers independently of each other.
@@ -36,8 +38,8 @@ func NewNetwork(shared pipeline.Transport) *Network {
 	return &Network{shared: shared, told: map[codec.NodeID]*list.List{}}
 }
 
-// Start starts the shared transport. link decides which peers are accepted. The network sets Deliver, Down, GroupDown and Ended, and passes
-// Refused and Untrusted on to all groups too.
+// Start starts the shared transport. link decides which peers are accepted. The network sets
+// Deliver, Down, GroupDown and Ended, and passes Refused and Untrusted on to all groups too.
 func (n *Network) Start(link codec.Link) error {
 	refused, untrusted := link.Refused, link.Untrusted
 	link.Deliver = n.deliver
@@ -137,8 +139,8 @@ type Transport struct {
 	// told holds the group's elements in the network's lists. The network's lock guards it.
 	told []*list.Element
 
-	// gate is held for reading while a function of link runs, so that none does after Close. A lock, because connections call
-	// them on goroutines of their own.
+	// gate is held for reading while a function of link runs, so that none does after Close. A
+	// lock, because connections call them on goroutines of their own.
 	gate   sync.RWMutex
 	closed bool
 }
@@ -157,8 +159,9 @@ func (n *Network) Group(group codec.GroupID) *Transport {
 	return &Transport{Transport: n.shared, network: n, group: group}
 }
 
-// Start implements [pipeline.Transport]. Of the link, only Deliver, Down, Ended, Refused and Untrusted are used. It fails if the group
-// already has a transport that was started and not closed.
+// Start implements [pipeline.Transport]. Of the link, only Deliver, Down, Ended, Refused and
+// Untrusted are used. It fails if the group already has a transport that was started and not
+// closed.
 func (t *Transport) Start(link codec.Link) error {
 	if link.Deliver == nil || link.Down == nil {
 		panic("BUG: a link needs Deliver and Down")
@@ -174,7 +177,8 @@ func (t *Transport) Start(link codec.Link) error {
 // ErrOpen is returned for a group that is already open.
 var ErrOpen = errors.New("already open")
 
-// SetPeers implements [pipeline.Transport]. The shared transport is connected to the peers of all groups.
+// SetPeers implements [pipeline.Transport]. The shared transport is connected to the peers of all
+// groups.
 func (t *Transport) SetPeers(peers []codec.Node) {
 	t.network.connect(t, peers)
 }
@@ -206,7 +210,8 @@ func (n *Network) connect(t *Transport, peers []codec.Node) {
 	n.shared.SetPeers(nodes)
 }
 
-// Close implements [pipeline.Transport]. The connections stay, except to peers that no other group has.
+// Close implements [pipeline.Transport]. The connections stay, except to peers that no other group
+// has.
 func (t *Transport) Close() error {
 	// If Start failed with ErrOpen, the entry belongs to another transport and must stay.
 	t.network.members.CompareAndDelete(t.group, t)

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// busyMember checks how workers drive a member: it takes what was posted, as a member empties its inbox.
+// busyMember checks how workers drive a member: it takes what was posted, as a member empties its
+// inbox.
 type busyMember struct {
 	t       *testing.T
 	turn    *Turn
@@ -55,8 +56,8 @@ func (m *busyMember) Sleep() bool {
 
 func (m *busyMember) End() { close(m.ended) }
 
-// Whatever a member is called for, and however many call it, a round of it follows, on one worker at a time. A lost call leaves all
-// goroutines blocked, which fails the test.
+// Whatever a member is called for, and however many call it, a round of it follows, on one worker
+// at a time. A lost call leaves all goroutines blocked, which fails the test.
 func TestNoCallIsLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -99,7 +100,8 @@ func TestNoCallIsLost(t *testing.T) {
 	})
 }
 
-// A member is called between its deadline and the next point of the grid, also after it has moved the deadline in either direction.
+// A member is called between its deadline and the next point of the grid, also after it has moved
+// the deadline in either direction.
 func TestDeadlinesAreKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -255,8 +257,8 @@ func (m *costlyMember) Round(out *Outbox) {
 
 func (m *costlyMember) Next() Next { return Next{At: never} }
 
-// A sync wakes all groups together. Idle workers share those with costly rounds, and leave the cheap
-// ones to one worker, which sends their packets together.
+// A sync wakes all groups together. Idle workers share those with costly rounds, and leave the
+// cheap ones to one worker, which sends their packets together.
 func TestIdleWorkersTakeSlowMembers(t *testing.T) {
 	t.Parallel()
 	for cost, want := range map[time.Duration]int{slowRound: passMax, slowRound / 2: 1} {

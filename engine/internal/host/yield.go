@@ -12,8 +12,9 @@ const (
 	yieldsTimeMax = 20 * time.Millisecond
 	// yieldTimePerCall is how long the yields may take for each call that waits after them.
 	yieldTimePerCall = time.Millisecond
-	// intakeSlack is by how much consecutive rounds may exceed that in total, for calls in an intake.
-	// Small frames cost every node a sync, so a short burst must not end the yields that fill them.
+	// intakeSlack is by how much consecutive rounds may exceed that in total, for calls in an
+	// intake. Small frames cost every node a sync, so a short burst must not end the yields that
+	// fill them.
 	intakeSlack = 50 * time.Millisecond
 	// yieldsSkipped is the number of rounds with calls that begin without a yield after slow ones.
 	yieldsSkipped = 256
@@ -37,8 +38,8 @@ type Proposals struct {
 	Enough int
 }
 
-// Yielder lets callers that are about to propose run before a round. Without that, batches have only
-// a few entries, and a write costs two to six times as much.
+// Yielder lets callers that are about to propose run before a round. Without that, batches have
+// only a few entries, and a write costs two to six times as much.
 //
 // A yield usually takes microseconds. Beside goroutines that compute, it takes a time slice of each
 // of them, and delays both writes and heartbeats. So a Yielder times its yields, and pauses them

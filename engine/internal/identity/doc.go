@@ -12,7 +12,8 @@
 // # Reading order
 //
 //   - registry.go, metadata.go: which data directory belongs to a node ID (rule 1)
-//   - epochs.go, floor.go: what detects a restored disk, and how far its node must catch up (rules 7 and 8)
+//   - epochs.go, floor.go: what detects a restored disk, and how far its node must catch up (rules
+//     7 and 8)
 //   - rollbacks.go: how all groups learn that their disk was restored
 //   - locations.go: where members were last reached
 //   - records.go: a struct for each stored record; v1.go: their encoding

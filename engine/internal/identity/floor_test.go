@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// TestFormer: what a removed group's next member must know outlives restarts, crashes before the removal, and further removals.
+// TestFormer: what a removed group's next member must know outlives restarts, crashes before the
+// removal, and further removals.
 func TestFormer(t *testing.T) {
 	t.Parallel()
 	leader := func(term codec.Term) codec.LeaderID { return codec.LeaderID{Term: term, Node: 2} }
@@ -34,7 +35,8 @@ func TestFormer(t *testing.T) {
 			{"an empty log", 4, codec.LogID{}, codec.LogID{}},
 			{"an entry of the last leader", 5, codec.LogID{Leader: leader(5), Index: 9}, codec.LogID{Leader: leader(5), Index: 9}},
 			{"a shorter log under the same leader", 5, codec.LogID{Leader: leader(5), Index: 3}, codec.LogID{Leader: leader(5), Index: 9}},
-			// Another leader of the vote's term may add the node again. The node must be able to follow it in elections then.
+			// Another leader of the vote's term may add the node again. The node must be able to
+			// follow it in elections then.
 			{"only entries of older terms", 6, codec.LogID{Leader: leader(5), Index: 11}, codec.LogID{Leader: codec.LeaderID{Term: 6}}},
 			{"nothing since", 7, codec.LogID{}, codec.LogID{Leader: codec.LeaderID{Term: 7}}},
 			{"an earlier leader of the same term", 8, codec.LogID{Leader: codec.LeaderID{Term: 8, Node: 1}, Index: 20}, codec.LogID{Leader: leader(8)}},
@@ -56,7 +58,8 @@ func TestFormer(t *testing.T) {
 	}
 }
 
-// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change keeps its term and index.
+// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change
+// keeps its term and index.
 func TestFloorOfARestoredDisk(t *testing.T) {
 	t.Parallel()
 	first := codec.LogID{Leader: codec.LeaderID{Term: 7, Node: 1<<63 + 5}, Index: 90}

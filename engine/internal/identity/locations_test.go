@@ -69,7 +69,8 @@ func TestInvalidLocations(t *testing.T) {
 	}
 }
 
-// TestMovedMemberOfManyGroups: each group's leader corrects its membership, and the log gets no record for each look.
+// TestMovedMemberOfManyGroups: each group's leader corrects its membership, and the log gets no
+// record for each look.
 func TestMovedMemberOfManyGroups(t *testing.T) {
 	t.Parallel()
 	log, at := &slowPeers{}, "10.0.0.2:7001"

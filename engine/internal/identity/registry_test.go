@@ -37,7 +37,8 @@ func (p *slowPeers) flush() {
 
 var one, two, three = codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3}
 
-// open opens the metadata of a group whose members are the given nodes; none leaves it without a membership.
+// open opens the metadata of a group whose members are the given nodes; none leaves it without a
+// membership.
 func open(r *Registry, group codec.GroupID, members ...codec.Node) *Metadata {
 	b := r.Metadata(group, func(codec.NodeID) {})
 	setMembers(b, members...)
@@ -126,8 +127,8 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 	}
 }
 
-// TestUnknownPeersAreAccepted: an unknown peer may be a member that this node does not know yet, however many came
-// before. Their number in memory is bounded, and nothing about them is saved.
+// TestUnknownPeersAreAccepted: an unknown peer may be a member that this node does not know yet,
+// however many came before. Their number in memory is bounded, and nothing about them is saved.
 func TestUnknownPeersAreAccepted(t *testing.T) {
 	t.Parallel()
 	log := &slowPeers{}
@@ -150,8 +151,8 @@ func TestUnknownPeersAreAccepted(t *testing.T) {
 	}
 }
 
-// TestUnknownPeerBecomesAMember: from then on its messages count, so its incarnation is saved first, unless the
-// membership has it.
+// TestUnknownPeerBecomesAMember: from then on its messages count, so its incarnation is saved
+// first, unless the membership has it.
 func TestUnknownPeerBecomesAMember(t *testing.T) {
 	t.Parallel()
 	log := &slowPeers{}
@@ -177,8 +178,8 @@ func TestUnknownPeerBecomesAMember(t *testing.T) {
 	}
 }
 
-// TestMembershipNamesIncarnations: they hold for nodes that have never met the member, and override what a node has
-// seen.
+// TestMembershipNamesIncarnations: they hold for nodes that have never met the member, and override
+// what a node has seen.
 func TestMembershipNamesIncarnations(t *testing.T) {
 	t.Parallel()
 	first, second := codec.Incarnation{1}, codec.Incarnation{2}
@@ -198,7 +199,8 @@ func TestMembershipNamesIncarnations(t *testing.T) {
 	wantHeard(t, "with their own disks", b, 2, 3)
 }
 
-// TestNewDiskStartsWithoutHistory: what is known about a node does not apply to a new data directory in the membership.
+// TestNewDiskStartsWithoutHistory: what is known about a node does not apply to a new data
+// directory in the membership.
 func TestNewDiskStartsWithoutHistory(t *testing.T) {
 	t.Parallel()
 	now := codec.Incarnation{7}
@@ -216,7 +218,8 @@ func TestNewDiskStartsWithoutHistory(t *testing.T) {
 	}
 }
 
-// TestOldDiskBecomesDurableLate: that must not count for the one that the membership has named since.
+// TestOldDiskBecomesDurableLate: that must not count for the one that the membership has named
+// since.
 func TestOldDiskBecomesDurableLate(t *testing.T) {
 	t.Parallel()
 	log, now := &slowPeers{}, codec.Incarnation{7}
@@ -236,8 +239,8 @@ func TestOldDiskBecomesDurableLate(t *testing.T) {
 	wantHeard(t, "the new incarnation is durable", b, 2)
 }
 
-// TestMembershipOfOneGroupLeavesTheOthers: it must not take a peer from them, nor let in another data directory whose
-// messages they would count.
+// TestMembershipOfOneGroupLeavesTheOthers: it must not take a peer from them, nor let in another
+// data directory whose messages they would count.
 func TestMembershipOfOneGroupLeavesTheOthers(t *testing.T) {
 	t.Parallel()
 	theirs, ours := codec.Incarnation{1}, codec.Incarnation{2}
@@ -265,8 +268,8 @@ func TestMembershipOfOneGroupLeavesTheOthers(t *testing.T) {
 	wantHeard(t, "its own member", second, 2)
 }
 
-// TestEmptyDiskOfAnotherGroupsMember: a group that does not have the member would let in any data directory, whose
-// messages the other group would count.
+// TestEmptyDiskOfAnotherGroupsMember: a group that does not have the member would let in any data
+// directory, whose messages the other group would count.
 func TestEmptyDiskOfAnotherGroupsMember(t *testing.T) {
 	t.Parallel()
 	r := NewRegistry(1, wal.NewMemory())

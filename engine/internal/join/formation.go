@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// silentAfter is how long a new node counts after it was last heard. An attempt to reach it may take half of that.
+	// silentAfter is how long a new node counts after it was last heard. An attempt to reach it may
+	// take half of that.
 	silentAfter = 10 * time.Second
 	// headStart is how long a node delays its first ballot for each founder with a lower ID.
 	headStart = time.Second
@@ -68,31 +69,34 @@ func New(self codec.Node, expect int, saved Saved) *Formation {
 	return &Formation{self: self, expect: expect, saved: saved}
 }
 
-// SetFounders says that the program has chosen the first members, so that there is nothing to decide.
-// Call it before the node sends anything.
+// SetFounders says that the program has chosen the first members, so that there is nothing to
+// decide. Call it before the node sends anything.
 func (f *Formation) SetFounders(nodes []codec.Node) {
 	f.expect, f.decided = 0, nodes
 	f.abstains = "a leader of the group, which needs a majority of its GroupConfig.Founders"
 }
 
-// SetRemoved says that the group was removed from this node. That proves that it has existed, so the
-// node never helps to begin it. Call it after SetFounders, and before the node sends anything.
+// SetRemoved says that the group was removed from this node. That proves that it has existed, so
+// the node never helps to begin it. Call it after SetFounders, and before the node sends anything.
 func (f *Formation) SetRemoved() {
 	f.expect, f.decided = 0, nil
 	f.abstains = AwaitsAfterRemoval(f.self.ID)
 }
 
-// AwaitsAfterRemoval returns what new nodes wait for, if their group was removed from the given node.
+// AwaitsAfterRemoval returns what new nodes wait for, if their group was removed from the given
+// node.
 func AwaitsAfterRemoval(from codec.NodeID) string {
 	return fmt.Sprintf("a leader of the group, which was removed from node %d and so never forms again; "+
 		"if it was deleted, use a new group ID", from)
 }
 
 // Abstains returns what this node waits for if it takes no part in deciding the first members, and
-// otherwise "". Such a node must answer as a member without a leader, or others would count it as new.
+// otherwise "". Such a node must answer as a member without a leader, or others would count it as
+// new.
 func (f *Formation) Abstains() string { return f.abstains }
 
-// Creates returns the first members if they are decided and this node is one of them, and otherwise nil.
+// Creates returns the first members if they are decided and this node is one of them, and otherwise
+// nil.
 func (f *Formation) Creates() []codec.Node {
 	isSelf := func(n codec.Node) bool {
 		// A program may name a founder by its ID alone; see AsksFirst.
@@ -105,8 +109,8 @@ func (f *Formation) Creates() []codec.Node {
 	return nil
 }
 
-// AsksFirst reports whether this node is a founder by its ID alone. It may then be a later disk, in a
-// cluster that has imported the group, and must not create the group if another node has it.
+// AsksFirst reports whether this node is a founder by its ID alone. It may then be a later disk, in
+// a cluster that has imported the group, and must not create the group if another node has it.
 func (f *Formation) AsksFirst() bool {
 	byIDAlone := func(n codec.Node) bool { return n.ID == f.self.ID && n.Incarnation.IsZero() }
 	return slices.ContainsFunc(f.Creates(), byIDAlone)
@@ -251,7 +255,8 @@ func (f *Formation) ballotDelay() time.Duration {
 	return headStart + time.Duration(slot)*headStart/2
 }
 
-// isDecided reports whether all acceptors of the proposal that this node has accepted have done so too.
+// isDecided reports whether all acceptors of the proposal that this node has accepted have done so
+// too.
 func (f *Formation) isDecided() bool {
 	a := &f.saved.Accepted
 	if a.Ballot == (Ballot{}) {
@@ -310,8 +315,8 @@ func (f *Formation) Awaits(places []Place) Awaits {
 	return awaits
 }
 
-// founders returns the nodes with which this one may begin a cluster, itself included, by ID. They are the evidence that there is none:
-// all nodes in the list have answered, and are new.
+// founders returns the nodes with which this one may begin a cluster, itself included, by ID. They
+// are the evidence that there is none: all nodes in the list have answered, and are new.
 func (f *Formation) founders(places []Place) (all []peer, awaits Awaits) {
 	all = []peer{{node: f.self, state: State{f.expect, f.saved}}}
 	answered := map[codec.Incarnation]bool{f.self.Incarnation: true}

@@ -116,7 +116,8 @@ func (p policy) attempt(s fleet, running []int) (electors []int) {
 		if f == nil || f.Creates() == nil {
 			continue
 		}
-		// A member votes for a log of one entry only if it has no log of its own, and never had one.
+		// A member votes for a log of one entry only if it has no log of its own, and never had
+		// one.
 		first := f.Creates()
 		electors = slices.DeleteFunc(slices.Clone(running), func(m int) bool {
 			return s.holds[m] != holdsNothing || !slices.Contains(first, hostAt(m, s.disk[m]))

@@ -20,7 +20,8 @@ var (
 	first = flag.Uint64("join.seed", 1, "first seed")
 )
 
-// world simulates new nodes that form a cluster, under lost, late and reordered messages, partitions, crashes and lost disks.
+// world simulates new nodes that form a cluster, under lost, late and reordered messages,
+// partitions, crashes and lost disks.
 type world struct {
 	*rand.Rand
 	t       testing.TB
@@ -52,7 +53,8 @@ type event struct {
 	do func()
 }
 
-// node is a process at an address. It takes place in the raft group by itself once another member reaches it.
+// node is a process at an address. It takes place in the raft group by itself once another member
+// reaches it.
 type node struct {
 	w      *world
 	desc   codec.Node
@@ -219,7 +221,8 @@ func (w *world) found(nodes []codec.Node) {
 	}
 }
 
-// replicate lets a member reach another node, which then has the log. If that is a new one, the leader has added it.
+// replicate lets a member reach another node, which then has the log. If that is a new one, the
+// leader has added it.
 func (w *world) replicate() {
 	for _, a := range w.nodes {
 		b := w.nodes[w.IntN(len(w.nodes))]
@@ -260,8 +263,8 @@ func (w *world) trouble() {
 	w.after(time.Second, w.trouble)
 }
 
-// mayLose reports whether a node may lose its disk: any one, as long as a named node keeps the data. While they form the cluster, most of
-// them keep their disks, or it would have no quorum.
+// mayLose reports whether a node may lose its disk: any one, as long as a named node keeps the
+// data. While they form the cluster, most of them keep their disks, or it would have no quorum.
 func (w *world) mayLose(n *node) bool {
 	if w.differ {
 		return false
@@ -337,7 +340,8 @@ func (w *world) complete() bool {
 	})
 }
 
-// TestNeverTwoClusters whatever fails, as long as one node in the list keeps the data, and one cluster afterwards.
+// TestNeverTwoClusters whatever fails, as long as one node in the list keeps the data, and one
+// cluster afterwards.
 func TestNeverTwoClusters(t *testing.T) {
 	count := cmp.Or(*seeds, testenv.Pick(400, 3000))
 	formed := 0
@@ -383,7 +387,8 @@ func TestSimulationFindsBugs(t *testing.T) {
 	}
 }
 
-// TestScaledUpInAnOutage: two of three nodes lose their disks while the third is down, and further ones start. They wait for the third.
+// TestScaledUpInAnOutage: two of three nodes lose their disks while the third is down, and further
+// ones start. They wait for the third.
 func TestScaledUpInAnOutage(t *testing.T) {
 	for b, again := range map[bug]bool{noBug: false, lenient: true} {
 		w := emptyWorld(t, 1, b, 3, 2)
@@ -410,7 +415,8 @@ func TestScaledUpInAnOutage(t *testing.T) {
 	}
 }
 
-// TestOneNameProvesNothing: a node whose list has only one entry never begins a cluster, whether that leads to it or to another node.
+// TestOneNameProvesNothing: a node whose list has only one entry never begins a cluster, whether
+// that leads to it or to another node.
 func TestOneNameProvesNothing(t *testing.T) {
 	w := emptyWorld(t, 1, noBug, 1, 2)
 	w.calm = true

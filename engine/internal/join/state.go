@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Ballot is an attempt to decide on the first membership. Ballots are ordered by round, then by node.
+// Ballot is an attempt to decide on the first membership. Ballots are ordered by round, then by
+// node.
 type Ballot struct {
 	Round uint64
 	By    codec.Incarnation // the node that makes the attempt
@@ -21,7 +22,8 @@ func (b Ballot) Compare(o Ballot) int {
 	return cmp.Or(cmp.Compare(b.Round, o.Round), bytes.Compare(b.By[:], o.By[:]))
 }
 
-// Proposal is a first membership, proposed in a ballot. It is decided once all acceptors have accepted it in that ballot.
+// Proposal is a first membership, proposed in a ballot. It is decided once all acceptors have
+// accepted it in that ballot.
 type Proposal struct {
 	Ballot    Ballot
 	Nodes     []codec.Node // with ID, address and incarnation, ascending
@@ -47,8 +49,8 @@ type State struct {
 	Saved
 }
 
-// Message is a request or an answer. A new node sends its State, a member answers with Member. A node that only wants to know
-// which member is there, and who leads, asks with an empty Member.
+// Message is a request or an answer. A new node sends its State, a member answers with Member. A
+// node that only wants to know which member is there, and who leads, asks with an empty Member.
 type Message struct {
 	Version int
 	// Group is 0 for group 1, the only group of a node without a host.

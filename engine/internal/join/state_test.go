@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// largest returns the state of a node that has accepted the largest membership, with the longest addresses.
+// largest returns the state of a node that has accepted the largest membership, with the longest
+// addresses.
 func largest() Saved {
 	s := Saved{Added: true, Cluster: 1<<63 + 1}
 	for i := range ExpectMax {
@@ -41,7 +42,8 @@ func TestStateIsReadAsWritten(t *testing.T) {
 	}
 }
 
-// TestDamagedStateIsRefused: every single changed byte of a file is noticed, and messages that contradict themselves.
+// TestDamagedStateIsRefused: every single changed byte of a file is noticed, and messages that
+// contradict themselves.
 func TestDamagedStateIsRefused(t *testing.T) {
 	saved := Saved{Ballot: Ballot{Round: 3}}
 	file := saved.AppendFile(nil)
@@ -72,7 +74,8 @@ func TestDamagedStateIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzReadMessage: bytes of other nodes never cause a panic, and no accepted state breaks a formation.
+// FuzzReadMessage: bytes of other nodes never cause a panic, and no accepted state breaks a
+// formation.
 func FuzzReadMessage(f *testing.F) {
 	s := largest()
 	for _, m := range []Message{{State: &State{ExpectMax, s}}, {State: &State{Expect: 2}}, {Member: &Member{Refused: "no"}}} {

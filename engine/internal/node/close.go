@@ -27,7 +27,8 @@ const (
 func (l *Life) Close(work *replica.Work) (failure, err error) {
 	failure = l.Member.Failure()
 
-	// The intake closes first, since nobody would answer a proposal that came after the member's end.
+	// The intake closes first, since nobody would answer a proposal that came after the member's
+	// end.
 	cause := l.Member.StopCause()
 	l.intake.Close(cause)
 	work.Reset()

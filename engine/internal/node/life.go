@@ -44,16 +44,16 @@ type Config struct {
 	Intake    *pipeline.Intake
 	Env       snapshots.Env
 
-	// ManualApplier, if not nil, starts no goroutine for the state machine; the driver pumps the applier.
-	// It returns the time that the state machine has spent so far.
+	// ManualApplier, if not nil, starts no goroutine for the state machine; the driver pumps the
+	// applier. It returns the time that the state machine has spent so far.
 	ManualApplier func() time.Duration
-	// Idle is for a member that only asks whether it was removed. It applies nothing, so it needs no
-	// state, and can't free space.
+	// Idle is for a member that only asks whether it was removed. It applies nothing, so it needs
+	// no state, and can't free space.
 	Idle bool
 }
 
-// Driver gives a member its time, its inbox and its network: package engine with goroutines, and the
-// simulator with events.
+// Driver gives a member its time, its inbox and its network: package engine with goroutines, and
+// the simulator with events.
 type Driver interface {
 	// Now returns the time by the member's clock.
 	Now() consensus.Instant

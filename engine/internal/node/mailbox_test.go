@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// TestPacketsBeyondTheBound are dropped, beginning with the first one without room. A single packet always has room.
+// TestPacketsBeyondTheBound are dropped, beginning with the first one without room. A single packet
+// always has room.
 func TestPacketsBeyondTheBound(t *testing.T) {
 	t.Parallel()
 	b := NewMailbox(func() {}, 3*codec.MessageHeaderSize, nil)
@@ -26,7 +27,8 @@ func TestPacketsBeyondTheBound(t *testing.T) {
 	}
 }
 
-// TestIdleMemberIsNotCalled for what it can leave to its next round, but gets it then. Nothing is missed when that changes.
+// TestIdleMemberIsNotCalled for what it can leave to its next round, but gets it then. Nothing is
+// missed when that changes.
 func TestIdleMemberIsNotCalled(t *testing.T) {
 	t.Parallel()
 	calls := 0

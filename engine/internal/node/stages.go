@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Stages measures how long sampled writes take between the Intake and their commit. Without any it does nothing.
+// Stages measures how long sampled writes take between the Intake and their commit. Without any it
+// does nothing.
 //
 // Owner: the goroutine that drives the member.
 type Stages struct {
@@ -67,7 +68,8 @@ func (s *Stages) Timed(frame codec.Frame) func(written, durable time.Time) {
 	}
 }
 
-// Sent records frames that are passed to the transport. A repeated frame starts anew, as do those after it.
+// Sent records frames that are passed to the transport. A repeated frame starts anew, as do those
+// after it.
 func (s *Stages) Sent(packets []codec.Packet, now *clock.Clock) {
 	if len(s.open) == 0 {
 		return
@@ -106,7 +108,8 @@ func (s *Stages) Read(m *replica.Inbox, vote codec.Vote, now consensus.Instant) 
 	}
 }
 
-// answered handles a peer's confirmation, to this leadership, that it has everything up to the message's log ID durably.
+// answered handles a peer's confirmation, to this leadership, that it has everything up to the
+// message's log ID durably.
 func (s *Stages) answered(p *codec.Packet, vote codec.Vote, now consensus.Instant) {
 	m := &p.Message
 	if m.Kind != codec.MessageAppendReply || m.Status != codec.StatusOK || m.Vote != vote {

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestStageOfTheNetwork matches frames with their acknowledgements, through everything that can happen to a connection.
+// TestStageOfTheNetwork matches frames with their acknowledgements, through everything that can
+// happen to a connection.
 func TestStageOfTheNetwork(t *testing.T) {
 	t.Parallel()
 	var told []pipeline.StageTime

@@ -28,14 +28,16 @@ type State struct {
 	Level   codec.Level // of the first membership
 }
 
-// Begin makes the only member of a new cluster, in which each group's log begins after an index with a state from a reader.
+// Begin makes the only member of a new cluster, in which each group's log begins after an index
+// with a state from a reader.
 //
 // A group looks as if a leader of term 1 had written entries up to there, and they were purged. So
 // the protocol needs no rule for it, and nodes of every version can join. That leader's ID and the
 // cluster's fingerprint are random: no other cluster has them, even if it begins with the same
 // index and member.
 //
-// Each state passes through its state machine. That checks it, and gives the snapshot of an [pipeline.OnDisk] its log ID.
+// Each state passes through its state machine. That checks it, and gives the snapshot of an
+// [pipeline.OnDisk] its log ID.
 func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 	if err := t.ClearUnfinished(fsys); err != nil {
 		return err
@@ -86,8 +88,8 @@ func inGroup(group codec.GroupID, groups int, err error) error {
 	return fmt.Errorf("group %d: %w", group, err)
 }
 
-// mustBeUnused protects the database of a node whose directory was mistyped. One that holds nothing but an import may be
-// replaced, so that an import can be repeated.
+// mustBeUnused protects the database of a node whose directory was mistyped. One that holds nothing
+// but an import may be replaced, so that an import can be repeated.
 func mustBeUnused(sm pipeline.StateMachine) error {
 	disk, onDisk := sm.(pipeline.OnDisk)
 	if !onDisk {

@@ -1,4 +1,5 @@
-// Package offline reads the data of nodes that are not running, and makes the data directories of new ones.
+// Package offline reads the data of nodes that are not running, and makes the data directories of
+// new ones.
 //
 //	stopped node --- overlay --- Files --- Member, one a group ---+
 //	                                                              +--- Target --- new node

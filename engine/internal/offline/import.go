@@ -63,8 +63,8 @@ func (t *Target) Import(fsys vfs.FS, exports []Export, m codec.Membership) (grou
 	return groups, t.make(fsys, func(log *wal.Log) error { return t.writeImports(log, planned) })
 }
 
-// planImports verifies all exports, so that a bad one is found before anything is written. It leaves
-// none open, since a host may have more groups than a process may have files.
+// planImports verifies all exports, so that a bad one is found before anything is written. It
+// leaves none open, since a host may have more groups than a process may have files.
 func planImports(exports []Export, m codec.Membership) (planned []plannedImport, err error) {
 	sources := map[codec.GroupID]string{}
 	for _, e := range exports {

@@ -56,7 +56,8 @@ func importOn(disk vfs.FS, snapshotDir string, exports ...Export) error {
 	return err
 }
 
-// imported returns the index and state of each group of the new node, and nothing if there is no node.
+// imported returns the index and state of each group of the new node, and nothing if there is no
+// node.
 func imported(t *testing.T, disk vfs.FS, snapshotDir string) map[codec.GroupID]string {
 	t.Helper()
 	f, err := Open(disk, Source{Dir: "/new", SnapshotDir: snapshotDir})
@@ -82,7 +83,8 @@ func imported(t *testing.T, disk vfs.FS, snapshotDir string) map[codec.GroupID]s
 	return states
 }
 
-// powerCuts calls work, and returns the disks that a power cut before each of its changes would leave.
+// powerCuts calls work, and returns the disks that a power cut before each of its changes would
+// leave.
 func powerCuts(t *testing.T, disk *vfs.Mem, work func(vfs.FS) error) (cuts []*vfs.Mem) {
 	t.Helper()
 	watched, seen := vfs.NewFault(disk), make(chan struct{}, 1)
@@ -97,8 +99,9 @@ func powerCuts(t *testing.T, disk *vfs.Mem, work func(vfs.FS) error) (cuts []*vf
 	return cuts
 }
 
-// TestImportInterruptedAtEachStep: the power fails while a node is made, while groups are added to it,
-// and while an unfinished node is deleted. Earlier groups stay, none is incomplete, and the call can be repeated.
+// TestImportInterruptedAtEachStep: the power fails while a node is made, while groups are added to
+// it, and while an unfinished node is deleted. Earlier groups stay, none is incomplete, and the
+// call can be repeated.
 func TestImportInterruptedAtEachStep(t *testing.T) {
 	t.Parallel()
 	exports := []Export{exportOf(t, 2, "two"), exportOf(t, 1, "one"), exportOf(t, 7, "seven")}

@@ -145,14 +145,15 @@ func removeClaims(fsys vfs.FS, dir string) error {
 	return err
 }
 
-// LockFile is in the data directory of each node, and in a directory of its own for snapshots. SnapshotFolder is the one in the data directory.
+// LockFile is in the data directory of each node, and in a directory of its own for snapshots.
+// SnapshotFolder is the one in the data directory.
 const (
 	LockFile       = "LOCK"
 	SnapshotFolder = "snapshot"
 )
 
-// MustBeEmpty returns an error for a directory with files, other than its lock, the claim of a log and
-// desktop files. A missing directory counts as empty.
+// MustBeEmpty returns an error for a directory with files, other than its lock, the claim of a log
+// and desktop files. A missing directory counts as empty.
 func MustBeEmpty(fsys vfs.FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
 	names = slices.DeleteFunc(names, func(name string) bool {
@@ -170,8 +171,9 @@ func MustBeEmpty(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// MustBeApart returns an error if a directory that a call writes is inside of one that it reads or must not change, or around it. Links are
-// followed. Empty names are skipped, and for equal ones [MustBeEmpty] is enough.
+// MustBeApart returns an error if a directory that a call writes is inside of one that it reads or
+// must not change, or around it. Links are followed. Empty names are skipped, and for equal ones
+// [MustBeEmpty] is enough.
 func MustBeApart(call string, written, read []string) error {
 	for _, w := range written {
 		for _, r := range read {
@@ -210,7 +212,8 @@ func inside(path, dir string) bool {
 	return false
 }
 
-// renaming is a file system on which one file is stored under another name, in a directory that is locked already.
+// renaming is a file system on which one file is stored under another name, in a directory that is
+// locked already.
 type renaming struct {
 	vfs.FS
 	name, stored string

@@ -14,9 +14,9 @@ import (
 )
 
 // ClearUnfinished deletes what an interrupted import or recovery has left in the target's
-// directories, so that it can be repeated. No node can use those files: the last step, which renames
-// the identity, was not done. A directory that may have anybody else's files stays as it is. The
-// error wraps [vfs.ErrLocked] if the attempt is still running.
+// directories, so that it can be repeated. No node can use those files: the last step, which
+// renames the identity, was not done. A directory that may have anybody else's files stays as it
+// is. The error wraps [vfs.ErrLocked] if the attempt is still running.
 func (t *Target) ClearUnfinished(fsys vfs.FS) error {
 	if !t.Apart {
 		return clearIfUnfinished(fsys, t.Log.Dir, func() error { return nil })
@@ -59,7 +59,8 @@ func clearIfUnfinished(fsys vfs.FS, dir string, first func() error) error {
 	return removeWhere(fsys, dir, func(name string) bool { return name == identityUnfinished })
 }
 
-// clearClaimed deletes the snapshots in their separate directory, if the unfinished log has claimed it.
+// clearClaimed deletes the snapshots in their separate directory, if the unfinished log has claimed
+// it.
 func (t *Target) clearClaimed(fsys vfs.FS) error {
 	unfinished := &renaming{
 		FS: fsys, name: filepath.Join(t.Log.Dir, identityFile), stored: filepath.Join(t.Log.Dir, identityUnfinished),
@@ -92,7 +93,8 @@ func (t *Target) clearClaimed(fsys vfs.FS) error {
 	return nil
 }
 
-// clearSnapshots durably deletes a group's snapshots and their digests, and its folder unless that has other files.
+// clearSnapshots durably deletes a group's snapshots and their digests, and its folder unless that
+// has other files.
 func clearSnapshots(fsys vfs.FS, folder string) error {
 	parent, own := filepath.Dir(folder), filepath.Base(folder)
 	if !exists(fsys, folder) {
@@ -113,7 +115,8 @@ func clearSnapshots(fsys vfs.FS, folder string) error {
 	return vfs.RemoveDir(fsys, folder)
 }
 
-// removeWhere durably deletes the chosen files of a directory, and the chosen folders with all below them.
+// removeWhere durably deletes the chosen files of a directory, and the chosen folders with all
+// below them.
 func removeWhere(fsys vfs.FS, dir string, chosen func(name string) bool) error {
 	names, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -143,7 +146,8 @@ func exists(fsys vfs.FS, name string) bool {
 	return err == nil
 }
 
-// isUnfinished reports whether a directory has nothing but a part of what an import or a recovery writes.
+// isUnfinished reports whether a directory has nothing but a part of what an import or a recovery
+// writes.
 func isUnfinished(fsys vfs.FS, dir string) bool {
 	names, err := fsys.ReadDir(dir)
 	names = slices.DeleteFunc(names, datadir.IsDesktopFile)

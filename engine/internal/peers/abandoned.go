@@ -36,7 +36,8 @@ func (t *Table) askIfAbandoned() {
 	for _, p := range t.peers {
 		isLonger := later(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0
 		if isLonger && !t.abandoned(p) {
-			// A witness has no digests, and only a digest shows other entries under the same log ID.
+			// A witness has no digests, and only a digest shows other entries under the same log
+			// ID.
 			t.sendCommitted(p, entry)
 			t.SendDigest(p.id, entry)
 			// A learner that has the entries campaigns only after it has refused a request.

@@ -43,8 +43,8 @@ func (c *conflictState) clear() { *c = conflictState{} }
 // Conflict returns why a peer is rejected, or NoConflict.
 func (t *Table) Conflict(id codec.NodeID) Conflict { return t.find(id).conflict.kind }
 
-// reject records a conflict with a peer, and tells the callers that wait for it. It reports whether the conflict is new. divergedAt
-// is zero unless the logs have diverged.
+// reject records a conflict with a peer, and tells the callers that wait for it. It reports whether
+// the conflict is new. divergedAt is zero unless the logs have diverged.
 func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bool) {
 	err := t.conflictError(p.id, divergedAt)
 	t.member.Refused(p.id, err)
@@ -72,8 +72,9 @@ func (t *Table) NoteRefused(id codec.NodeID, cause error) {
 	}
 }
 
-// Excluded returns why this node can't have a leader: the others belong to another cluster, or know it by another data directory.
-// It returns nil if the node may get one. A node without a membership is excluded as soon as any known peer conflicts with it.
+// Excluded returns why this node can't have a leader: the others belong to another cluster, or know
+// it by another data directory. It returns nil if the node may get one. A node without a membership
+// is excluded as soon as any known peer conflicts with it.
 func (t *Table) Excluded() (why error) {
 	accepted := func(id codec.NodeID) bool { return t.Conflict(id) == NoConflict }
 	if leader := t.member.Status().Leader; leader != 0 && accepted(leader) {

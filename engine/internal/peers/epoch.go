@@ -5,7 +5,8 @@ import "github.com/millrace/millrace/engine/internal/control"
 // sameEpoch reports whether two reports are of one epoch, however far it had got.
 func sameEpoch(a, b control.Epoch) bool { return a.Number == b.Number && a.Nonce == b.Nonce }
 
-// markOf returns the byte in [control.Epoch].Previous by which a node recognizes an epoch of its own. It is never 0.
+// markOf returns the byte in [control.Epoch].Previous by which a node recognizes an epoch of its
+// own. It is never 0.
 func markOf(e control.Epoch) uint64 { return uint64(byte(e.Nonce) | 1) }
 
 // epochAfter returns a node's next epoch.
@@ -24,8 +25,8 @@ func succeeds(now, known control.Epoch) bool {
 	return !rolledBack(known, now)
 }
 
-// removedSince reports whether the group was removed from a node after its known epoch. The node has lost its log since, by
-// design, and kept its vote.
+// removedSince reports whether the group was removed from a node after its known epoch. The node
+// has lost its log since, by design, and kept its vote.
 func removedSince(known, now control.Epoch) bool { return known.Number < now.Since }
 
 // rolledBack reports whether a node runs on a copy of its disk that is older than the state that a

@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// Peers take a member that returned without its log for one with an old copy of its disk only if it is one.
+// Peers take a member that returned without its log for one with an old copy of its disk only if it
+// is one.
 func TestRolledBackAfterARemoval(t *testing.T) {
 	t.Parallel()
 	known := control.Epoch{Number: 6, Nonce: 1, Term: 3, Index: 50}

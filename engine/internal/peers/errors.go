@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// ErrOutdated stops a member that believes it is the only voter of its cluster, while other nodes know later epochs of its data
-// directory or have later entries of its log (rule 2). Two clusters would continue from there.
+// ErrOutdated stops a member that believes it is the only voter of its cluster, while other nodes
+// know later epochs of its data directory or have later entries of its log (rule 2). Two clusters
+// would continue from there.
 var ErrOutdated = errors.New("the data directory is an old copy from when this node was the only member; " +
 	"restore the newest copy, or use an empty directory and a new node ID")
 
@@ -28,7 +29,8 @@ func (e *WitnessError) Error() string {
 		e.Node, what[e.Member], e.LogID, what[e.Opened], e.Member)
 }
 
-// OtherClusterError says that a node belongs to another cluster (rule 3), or has a diverged log (rules 5 and 6).
+// OtherClusterError says that a node belongs to another cluster (rule 3), or has a diverged log
+// (rules 5 and 6).
 type OtherClusterError struct {
 	Node codec.NodeID
 	// ClusterID is the name of that node's cluster, and Want the name of this one.

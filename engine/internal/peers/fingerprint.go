@@ -10,9 +10,9 @@ import (
 	"github.com/millrace/millrace/internal/origin"
 )
 
-// Rules 3 and 4. A cluster's fingerprint is a hash of its first membership and of the state that it began with. Vote requests and
-// their replies carry it. The log yields it while it holds the first membership, and it is stored before a purge. A node that joined
-// later takes over its leader's.
+// Rules 3 and 4. A cluster's fingerprint is a hash of its first membership and of the state that it
+// began with. Vote requests and their replies carry it. The log yields it while it holds the first
+// membership, and it is stored before a purge. A node that joined later takes over its leader's.
 
 // clusterState is what a peer has reported about its cluster.
 type clusterState struct {
@@ -20,15 +20,17 @@ type clusterState struct {
 	fingerprint uint64
 	// lastLog is the last entry that it has reported with that fingerprint, zero for none.
 	lastLog codec.LogID
-	// candidacy is the leadership for which the peer last asked for a vote, and candidateFingerprint the fingerprint in that request.
+	// candidacy is the leadership for which the peer last asked for a vote, and
+	// candidateFingerprint the fingerprint in that request.
 	candidacy            codec.LeaderID
 	candidateFingerprint uint64
 	// answeredAt is just after the peer last answered a vote request, or could not be reached.
 	answeredAt consensus.Instant
-	// verifiedFor is this node's leader ID when the peer last reported a matching fingerprint. A leader sends the peer no appends
-	// and no heartbeats until this is the current one.
+	// verifiedFor is this node's leader ID when the peer last reported a matching fingerprint. A
+	// leader sends the peer no appends and no heartbeats until this is the current one.
 	verifiedFor codec.LeaderID
-	// wrongKind says that the peer was opened as a witness but is none, or the reverse, and that this was reported.
+	// wrongKind says that the peer was opened as a witness but is none, or the reverse, and that
+	// this was reported.
 	wrongKind bool
 }
 
@@ -43,7 +45,8 @@ func (c *clusterState) noteVote(m *codec.Message, now consensus.Instant) {
 	}
 }
 
-// lastLogAfter returns the peer's last entry as of a vote request or reply. A follower's probe names none.
+// lastLogAfter returns the peer's last entry as of a vote request or reply. A follower's probe
+// names none.
 func (c *clusterState) lastLogAfter(m *codec.Message) codec.LogID {
 	if m.Log.IsZero() && control.VoteInfoOf(m).Fingerprint == c.fingerprint {
 		return c.lastLog
@@ -58,8 +61,8 @@ const SharedEntries = 2
 // Fingerprint returns the fingerprint of this member's cluster, 0 if it is unknown.
 func (t *Table) Fingerprint() uint64 { return t.fingerprint }
 
-// ProbeAnswer returns the fingerprint of a peer's cluster, 0 for none. done reports whether the peer has answered a
-// [Table.Probe], or could not be reached, after a time.
+// ProbeAnswer returns the fingerprint of a peer's cluster, 0 for none. done reports whether the
+// peer has answered a [Table.Probe], or could not be reached, after a time.
 func (t *Table) ProbeAnswer(id codec.NodeID, since consensus.Instant) (fingerprint uint64, done bool) {
 	if c := &t.find(id).cluster; c.answeredAt > since {
 		return c.fingerprint, true
@@ -78,8 +81,9 @@ func (t *Table) saveFingerprint() {
 	}
 }
 
-// adoptFingerprint takes over the fingerprint of a leader that has committed an entry of its own here, which proves that both nodes
-// are in one cluster. Only the leader's vote request counts: before that, another leader may have replaced its log.
+// adoptFingerprint takes over the fingerprint of a leader that has committed an entry of its own
+// here, which proves that both nodes are in one cluster. Only the leader's vote request counts:
+// before that, another leader may have replaced its log.
 func (t *Table) adoptFingerprint() {
 	s := t.member.Status()
 	follows := s.Role != consensus.Leader && s.Leader != 0
@@ -94,7 +98,8 @@ func (t *Table) adoptFingerprint() {
 	}
 }
 
-// AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they are.
+// AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they
+// are.
 func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 	if !control.IsVote(m) {
 		return
@@ -127,14 +132,16 @@ func (t *Table) probe() control.ClusterProbe {
 	return probe
 }
 
-// needsProbe reports whether this node leads and must not send to a peer yet, since that could make a node of another cluster follow
-// it (rule 4). Voters answer when they are asked for their votes. Every leader probes the others anew, since the last one may not
-// have. A peer that is down is probed until it answers, since it may come back with old files.
+// needsProbe reports whether this node leads and must not send to a peer yet, since that could make
+// a node of another cluster follow it (rule 4). Voters answer when they are asked for their votes.
+// Every leader probes the others anew, since the last one may not have. A peer that is down is
+// probed until it answers, since it may come back with old files.
 func (t *Table) needsProbe(p *peer) bool {
 	return p.cluster.verifiedFor != t.core.Vote().Leader && t.fingerprint != 0 && t.core.Leads()
 }
 
-// handleProbeReply handles a member's answer to a leader's probe, and lets the core start to replicate to it.
+// handleProbeReply handles a member's answer to a leader's probe, and lets the core start to
+// replicate to it.
 func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 	n, member := t.core.Membership().Node(p.id)
 	if !member {

@@ -25,8 +25,9 @@ func (m *probingMember) SendControl(_ codec.NodeID, c control.Message) {
 	}
 }
 
-// TestAppendAfterImportWithEqualLogID: a leader may have verified this node while it was empty, before it got another
-// import with the same index from an earlier leader. If the leader's digest is lost, only the fingerprint tells them apart.
+// TestAppendAfterImportWithEqualLogID: a leader may have verified this node while it was empty,
+// before it got another import with the same index from an earlier leader. If the leader's digest
+// is lost, only the fingerprint tells them apart.
 func TestAppendAfterImportWithEqualLogID(t *testing.T) {
 	t.Parallel()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
@@ -54,8 +55,8 @@ func TestAppendAfterImportWithEqualLogID(t *testing.T) {
 	}
 }
 
-// importedTable returns the table of node 1, which follows node 2 and holds only an import at an index.
-// It has lost its digests.
+// importedTable returns the table of node 1, which follows node 2 and holds only an import at an
+// index. It has lost its digests.
 func importedTable(t *testing.T, at codec.Index) *Table {
 	t.Helper()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2}, codec.Node{ID: 3})
@@ -73,7 +74,8 @@ func importedTable(t *testing.T, at codec.Index) *Table {
 	return table
 }
 
-// TestDigestOfAnotherImportIsNotAdopted: with it, a node would take all logs of its own cluster for diverged.
+// TestDigestOfAnotherImportIsNotAdopted: with it, a node would take all logs of its own cluster for
+// diverged.
 func TestDigestOfAnotherImportIsNotAdopted(t *testing.T) {
 	t.Parallel()
 	for _, same := range []bool{true, false} {
@@ -89,7 +91,8 @@ func TestDigestOfAnotherImportIsNotAdopted(t *testing.T) {
 	}
 }
 
-// TestVotesBetweenImports: a node with only an import refuses just those peers that could not replace it.
+// TestVotesBetweenImports: a node with only an import refuses just those peers that could not
+// replace it.
 func TestVotesBetweenImports(t *testing.T) {
 	t.Parallel()
 	leader := codec.LeaderID{Term: 2, Node: 2}

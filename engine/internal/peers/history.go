@@ -8,14 +8,15 @@ import (
 	"github.com/millrace/millrace/internal/origin"
 )
 
-// history has a digest of the log up to each frame's end, to tell apart logs that have the same log IDs (rule 5).
+// history has a digest of the log up to each frame's end, to tell apart logs that have the same log
+// IDs (rule 5).
 //
-// The digest is a sum over the mixed frame checksums, which cover leader and first index, so the order counts. One
-// known digest yields all others, so a snapshot stores that of its last entry. If no node knows any, as after an
-// upgrade, the leader picks a random one and the others adopt it.
+// The digest is a sum over the mixed frame checksums, which cover leader and first index, so the
+// order counts. One known digest yields all others, so a snapshot stores that of its last entry. If
+// no node knows any, as after an upgrade, the leader picks a random one and the others adopt it.
 //
-// A witness has no frames. With each vote it repeats the newest digest that its leader has sent, so that a candidate with another
-// log does not count the vote.
+// A witness has no frames. With each vote it repeats the newest digest that its leader has sent, so
+// that a candidate with another log does not count the vote.
 type history struct {
 	core    *consensus.Core
 	witness bool
@@ -88,8 +89,8 @@ func (h *history) reset(id codec.LogID, told control.LogDigest) {
 	}
 }
 
-// firstDigest is the digest of a cluster's first entry. Its bytes differ between nodes that were initialized side by
-// side; the fingerprint covers the membership.
+// firstDigest is the digest of a cluster's first entry. Its bytes differ between nodes that were
+// initialized side by side; the fingerprint covers the membership.
 func firstDigest(id codec.LogID) uint64 { return mix(uint64(id.Leader.Node)) | 1 }
 
 // frameDigest returns what a frame adds to the sum.
@@ -110,8 +111,8 @@ func mix(x uint64) uint64 {
 
 func (h *history) last() digestMark { return *h.marks.At(h.marks.Len() - 1) }
 
-// add appends a frame with its checksum, 0 if unknown. A recovery starts a new chain, because it rewrites the
-// memberships before it.
+// add appends a frame with its checksum, 0 if unknown. A recovery starts a new chain, because it
+// rewrites the memberships before it.
 func (h *history) add(f *codec.FrameMeta, checksum uint32) {
 	before, _ := h.core.LogIDAt(f.First - 1)
 	if f.Kind == codec.EntryMembership && origin.Recovers(before.Leader, f.Leader) {
@@ -188,8 +189,8 @@ func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, received codec
 	}
 }
 
-// splitsFrame reports whether an index lies inside a known frame, not at its end. Frames are sent whole, so a log in
-// which a frame ends there has other entries.
+// splitsFrame reports whether an index lies inside a known frame, not at its end. Frames are sent
+// whole, so a log in which a frame ends there has other entries.
 func (h *history) splitsFrame(index codec.Index) bool {
 	if index <= h.marks.At(0).last || index >= h.last().last {
 		return false
@@ -198,8 +199,9 @@ func (h *history) splitsFrame(index codec.Index) bool {
 	return !ends
 }
 
-// compare compares a frame with the one that this log holds: the logs may have matched where the stream started and diverged since. If they
-// differ, it returns an entry up to which they are not the same, else the zero ID. Frames are sent whole.
+// compare compares a frame with the one that this log holds: the logs may have matched where the
+// stream started and diverged since. If they differ, it returns an entry up to which they are not
+// the same, else the zero ID. Frames are sent whole.
 func (h *history) compare(meta *codec.FrameMeta, frame codec.Frame) codec.LogID {
 	if meta.Count == 0 || h.witness {
 		return codec.LogID{}

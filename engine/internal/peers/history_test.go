@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// TestDigestAfterRestart: a member computes the same digests at startup as while it wrote the log, even if the start is
-// purged and a snapshot has its digest.
+// TestDigestAfterRestart: a member computes the same digests at startup as while it wrote the log,
+// even if the start is purged and a snapshot has its digest.
 func TestDigestAfterRestart(t *testing.T) {
 	t.Parallel()
 	frames, sums := []codec.FrameMeta{{Leader: codec.LeaderID{}, First: 1, Count: 1, Kind: codec.EntryMembership}}, []uint32{7}
@@ -56,7 +56,8 @@ func TestDigestAfterRestart(t *testing.T) {
 	}
 }
 
-// TestLogBeginsWithOwnSnapshot: a log that is replaced by the node's own snapshot goes on with the digest saved there.
+// TestLogBeginsWithOwnSnapshot: a log that is replaced by the node's own snapshot goes on with the
+// digest saved there.
 func TestLogBeginsWithOwnSnapshot(t *testing.T) {
 	id, saved := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 2}, Index: 29}, codec.Past{Origin: fromBeginning, Digest: 7}
 	h := history{snapshot: id, snapshotSum: saved}

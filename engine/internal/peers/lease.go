@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// Rule 12. A leader's lease is safe only if its followers wait for their election timeout. So each side assumes the worst of the
-// other until it is told otherwise:
+// Rule 12. A leader's lease is safe only if its followers wait for their election timeout. So each
+// side assumes the worst of the other until it is told otherwise:
 //
 //	leader                                         follower
 //	  |-- LeaseTerms: I rely on you for time T --->  elects no other before that; with 0, it may when the leader's process ends
@@ -32,8 +32,8 @@ type leaseState struct {
 	// attempts counts how often they were sent.
 	attempts int
 
-	// told is the leadership of the peer for which it has sent terms, and duration the longest in any of them. A leader that
-	// resumes after a restart may have another setting.
+	// told is the leadership of the peer for which it has sent terms, and duration the longest in
+	// any of them. A leader that resumes after a restart may have another setting.
 	told     codec.LeaderID
 	duration time.Duration
 }
@@ -95,7 +95,8 @@ func (t *Table) handleLeaseAck(p *peer, m control.LeaseAck) {
 	}
 }
 
-// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back as another version, or with other timeouts.
+// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back as another
+// version, or with other timeouts.
 func (t *Table) withdrawLeaseTerms(p *peer) {
 	counted := p.lease.agreed && t.cfg.LeaseReads
 	p.lease.offered, p.lease.agreed = codec.LeaderID{}, false
@@ -104,22 +105,25 @@ func (t *Table) withdrawLeaseTerms(p *peer) {
 	}
 }
 
-// leaderTerms returns the duration in the terms of the leader that this node follows, or false if it has sent none.
+// leaderTerms returns the duration in the terms of the leader that this node follows, or false if
+// it has sent none.
 func (t *Table) leaderTerms() (duration time.Duration, known bool) {
 	leadership := t.core.Vote().Leader
 	l := &t.find(leadership.Node).lease
 	return l.duration, l.told == leadership
 }
 
-// LeaderHasNoLease reports whether the leader has said that it answers no reads under a lease. Only then may the end of its
-// process start an election before the timeout: a firewall that rejects connections looks the same.
+// LeaderHasNoLease reports whether the leader has said that it answers no reads under a lease. Only
+// then may the end of its process start an election before the timeout: a firewall that rejects
+// connections looks the same.
 func (t *Table) LeaderHasNoLease() bool {
 	duration, known := t.leaderTerms()
 	return known && duration == 0
 }
 
-// LeaderMayCountOnLease reports whether the leader's lease may count on this node right now. If its terms are unknown, it may have
-// agreed them with this node's last process. A leader or follower of level 1 has no such agreements.
+// LeaderMayCountOnLease reports whether the leader's lease may count on this node right now. If its
+// terms are unknown, it may have agreed them with this node's last process. A leader or follower of
+// level 1 has no such agreements.
 func (t *Table) LeaderMayCountOnLease() bool {
 	duration, known := t.leaderTerms()
 	if !known {

@@ -20,8 +20,8 @@ const (
 	onlyImport
 	// entries includes an entry of a leader. It also stands for a log that is unknown.
 	entries
-	// storedImport is an onlyImport at which the log on disk begins: a leader has sent it, or version
-	// 0.10 has opened it. Only the node itself knows that.
+	// storedImport is an onlyImport at which the log on disk begins: a leader has sent it, or
+	// version 0.10 has opened it. Only the node itself knows that.
 	storedImport
 )
 

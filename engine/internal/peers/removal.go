@@ -4,8 +4,9 @@ import "github.com/millrace/millrace/engine/internal/control"
 
 // Rule 10. Package replica decides when to ask, and what to believe.
 
-// MayConfirmRemoval reports whether this node may tell the sender of a query that it was removed, if the membership is committed.
-// One of the two nodes may have files of another cluster, so it is not enough that the sender is no member here.
+// MayConfirmRemoval reports whether this node may tell the sender of a query that it was removed,
+// if the membership is committed. One of the two nodes may have files of another cluster, so it is
+// not enough that the sender is no member here.
 func (t *Table) MayConfirmRemoval(q control.RemovalQuery) bool {
 	if t.core.Membership() == nil || t.store.IsMember(q.Sender) {
 		return false

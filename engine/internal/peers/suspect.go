@@ -6,16 +6,16 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Rule 5, after a conflict has ended without proof. A Hello with a new epoch ends it, since the peer's
-// log may have been replaced. But Hellos are not ordered with entries, so one can arrive between a
-// digest and the messages that rely on it:
+// Rule 5, after a conflict has ended without proof. A Hello with a new epoch ends it, since the
+// peer's log may have been replaced. But Hellos are not ordered with entries, so one can arrive
+// between a digest and the messages that rely on it:
 //
 //	append stream    Digest, differs ------------------------> append after that entry
 //	control stream                    Hello, ends the conflict
 //
 // The follower would then commit its own entries in place of the leader's. Likewise, a leader would
-// count an acknowledgement of other entries, and a candidate the vote of a witness. So the peer's log
-// stays suspect until digests are compared again.
+// count an acknowledgement of other entries, and a candidate the vote of a witness. So the peer's
+// log stays suspect until digests are compared again.
 
 // suspicion says which part of a peer's log may still differ. The zero value means none.
 type suspicion struct {
@@ -23,7 +23,8 @@ type suspicion struct {
 	matched, differed codec.Index
 }
 
-// taints reports whether the logs may differ up to an index, even though they have the same log ID there.
+// taints reports whether the logs may differ up to an index, even though they have the same log ID
+// there.
 func (s *suspicion) taints(index codec.Index) bool { return s.differed > 0 && index > s.matched }
 
 func (s *suspicion) noteDiffered(index codec.Index) { *s = suspicion{differed: max(s.differed, index)} }
@@ -45,8 +46,8 @@ func (s *suspicion) endIfSettled() {
 	}
 }
 
-// reliesOnSuspect reports whether a message would make the core take a suspect log for equal to its own.
-// It is false if this log has no sums there, since no answer could settle that.
+// reliesOnSuspect reports whether a message would make the core take a suspect log for equal to its
+// own. It is false if this log has no sums there, since no answer could settle that.
 func (t *Table) reliesOnSuspect(p *peer, m *codec.Message) bool {
 	h, s := &t.history, &p.digest.suspicion
 	if s.differed == 0 || !h.hasDigests() {
@@ -77,8 +78,8 @@ func (t *Table) assumedEqual(p *peer, m *codec.Message) codec.LogID {
 	return codec.LogID{}
 }
 
-// askForProof requests the digest that would admit a refused message. A peer that has lost its digests
-// can't answer. It stays refused, since its log may well be unchanged.
+// askForProof requests the digest that would admit a refused message. A peer that has lost its
+// digests can't answer. It stays refused, since its log may well be unchanged.
 func (t *Table) askForProof(p *peer, m *codec.Message) {
 	// A witness would not answer, and might repeat this digest as its leader's.
 	if !t.isWitness(p.id) {
@@ -86,8 +87,8 @@ func (t *Table) askForProof(p *peer, m *codec.Message) {
 	}
 }
 
-// keepUnproven keeps a refused acknowledgement until its digest arrives. The peer does not repeat it,
-// so without it each window of entries would end in a timeout.
+// keepUnproven keeps a refused acknowledgement until its digest arrives. The peer does not repeat
+// it, so without it each window of entries would end in a timeout.
 func (t *Table) keepUnproven(p *peer, in *codec.Packet) {
 	if in.Message.Kind != codec.MessageAppendReply {
 		return
@@ -100,8 +101,8 @@ func (t *Table) keepUnproven(p *peer, in *codec.Packet) {
 	d.unproven = append(d.unproven, *in)
 }
 
-// releaseProven passes the acknowledgements that are no longer suspect to [Table.TakeHeld]. They are
-// then judged by all rules again.
+// releaseProven passes the acknowledgements that are no longer suspect to [Table.TakeHeld]. They
+// are then judged by all rules again.
 func (t *Table) releaseProven(p *peer) {
 	d := &p.digest
 	isProven := func(ack codec.Packet) bool { return !d.suspicion.taints(ack.Message.Log.Index) }

@@ -136,8 +136,9 @@ func (n Node) taken(folder string) bool {
 	return false
 }
 
-// pinName is an empty file that keeps [Delete] from removing a folder of an unfinished repair. The data
-// in the folder may be deleted on a full disk, but the folder proves that its volume is mounted.
+// pinName is an empty file that keeps [Delete] from removing a folder of an unfinished repair. The
+// data in the folder may be deleted on a full disk, but the folder proves that its volume is
+// mounted.
 const pinName = "REPAIRING"
 
 func (n Node) pin(m *marker) error {
@@ -161,7 +162,8 @@ func unpin(fsys vfs.FS, folder string) error {
 	return kept(err)
 }
 
-// removeUnused deletes the pins of a repair that has ended, and its folders that have received no file.
+// removeUnused deletes the pins of a repair that has ended, and its folders that have received no
+// file.
 func (n Node) removeUnused(m *marker) (err error) {
 	for _, p := range n.places(m.folder()) {
 		err = errors.Join(err, unpin(p.fs, p.dir), removeEmptyFolders(p.fs, p.dir))

@@ -10,8 +10,9 @@ import (
 )
 
 // A separate directory for snapshots can outlive its log, or be used with another one. So it has a
-// claim: an empty file that is named after the incarnation of the log. Versions before 0.5 neither write
-// nor read claims, so a missing claim proves nothing, and another log's claim may be out of date.
+// claim: an empty file that is named after the incarnation of the log. Versions before 0.5 neither
+// write nor read claims, so a missing claim proves nothing, and another log's claim may be out of
+// date.
 
 func claimName(log codec.Incarnation) string { return datadir.ClaimPrefix + hex.EncodeToString(log[:]) }
 

@@ -155,7 +155,8 @@ func (s *scene) start(fsys vfs.FS) error {
 	return openLog(fsys, newNode)
 }
 
-// checkBetween checks that the old node is untouched, that its directory is refused, or that it is gone.
+// checkBetween checks that the old node is untouched, that its directory is refused, or that it is
+// gone.
 func (s *scene) checkBetween(t *testing.T, at string, disk *vfs.Mem) {
 	t.Helper()
 	if s.node(disk).Begun() {
@@ -175,7 +176,8 @@ func (s *scene) checkBetween(t *testing.T, at string, disk *vfs.Mem) {
 	}
 }
 
-// checkRepaired checks the end. keepsData is false after a crash that may have lost both names of a rename.
+// checkRepaired checks the end. keepsData is false after a crash that may have lost both names of a
+// rename.
 func (s *scene) checkRepaired(t *testing.T, at string, disk *vfs.Mem, keepsData bool) {
 	t.Helper()
 	owner, err := wal.ReadOwner(disk, "/data")
@@ -244,8 +246,8 @@ func TestPowerCutAtEachStep(t *testing.T) {
 	})
 }
 
-// TestErrorAtEachStep: one operation fails, or the process is killed there. The next start finishes the
-// repair, and then the power is cut: what the first process left unsynced must be durable, too.
+// TestErrorAtEachStep: one operation fails, or the process is killed there. The next start finishes
+// the repair, and then the power is cut: what the first process left unsynced must be durable, too.
 func TestErrorAtEachStep(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
 		for _, killed := range []bool{false, true} {
@@ -277,7 +279,8 @@ func TestErrorAtEachStep(t *testing.T) {
 	})
 }
 
-// TestHeldFilesDontStopARepair: another program holds the spare files, and the data of an earlier repair.
+// TestHeldFilesDontStopARepair: another program holds the spare files, and the data of an earlier
+// repair.
 func TestHeldFilesDontStopARepair(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
 		put(t, s.disk, "/data", "wal/spare-1.TEMP", recordName(oldTime))
@@ -293,8 +296,9 @@ func TestHeldFilesDontStopARepair(t *testing.T) {
 	})
 }
 
-// TestMarkerReturnsBesideANewLog: the process is killed before the marker's deletion is durable, and the
-// power is cut once the next one has created an empty segment. That must not replace the old segment.
+// TestMarkerReturnsBesideANewLog: the process is killed before the marker's deletion is durable,
+// and the power is cut once the next one has created an empty segment. That must not replace the
+// old segment.
 func TestMarkerReturnsBesideANewLog(t *testing.T) {
 	s := newScene(t, layouts["one volume"])
 	n := s.node(s.disk)
@@ -308,7 +312,8 @@ func TestMarkerReturnsBesideANewLog(t *testing.T) {
 	s.checkRepaired(t, "at the end", s.disk, true)
 }
 
-// TestVolumeIsMissingAfterACrash: the machine comes back in the middle of a repair, without a volume.
+// TestVolumeIsMissingAfterACrash: the machine comes back in the middle of a repair, without a
+// volume.
 func TestVolumeIsMissingAfterACrash(t *testing.T) {
 	for _, mount := range layouts["mount points"].mounts {
 		s := newScene(t, layouts["mount points"])
@@ -325,7 +330,8 @@ func TestVolumeIsMissingAfterACrash(t *testing.T) {
 	}
 }
 
-// TestFinishOnAFullDisk: no data can be written, and the old data gives way before the repair has ended.
+// TestFinishOnAFullDisk: no data can be written, and the old data gives way before the repair has
+// ended.
 func TestFinishOnAFullDisk(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
 		full := vfs.NewFault(s.disk)
@@ -371,7 +377,8 @@ func TestFilesThatCantBeMoved(t *testing.T) {
 	}
 }
 
-// TestRestOfAnUnfinishedRepairStays: version 0.4 moved the identity, and then failed at a mount point.
+// TestRestOfAnUnfinishedRepairStays: version 0.4 moved the identity, and then failed at a mount
+// point.
 func TestRestOfAnUnfinishedRepairStays(t *testing.T) {
 	s := newScene(t, layouts["mount points"])
 	moved := "/data/" + unfinishedFolder + "/IDENTITY"
@@ -401,7 +408,8 @@ func TestInterval(t *testing.T) {
 	}
 }
 
-// TestGroupList: a host may be repaired only while the list is complete, and has no state machine on disk.
+// TestGroupList: a host may be repaired only while the list is complete, and has no state machine
+// on disk.
 func TestGroupList(t *testing.T) {
 	disk := vfs.NewMem()
 	check(t, openLog(disk, oldNode))

@@ -14,8 +14,8 @@
 //     every tool, refuses a directory whose files are moved in part.
 //   - Only files with the names that a node writes are moved or deleted; see package datadir. Links
 //     are not followed. The folders "wal" and "snapshot" stay, so they may be mount points.
-//   - Files stay on their volume. They go to "damaged-<time>" in the data directory if that is on the
-//     same one, and otherwise to a folder of that name at the top of their own.
+//   - Files stay on their volume. They go to "damaged-<time>" in the data directory if that is on
+//     the same one, and otherwise to a folder of that name at the top of their own.
 //
 // # Files
 //
@@ -32,7 +32,7 @@
 // # Reading the code
 //
 // node.go inspects a node's directories. begin.go, marker.go and finish.go are the steps above.
-// folders.go lists and deletes the folders with old data, last.go keeps the time of the last repair,
-// groups.go the groups of a host, and claim.go the log to which the snapshots belong. files.go has
-// helpers.
+// folders.go lists and deletes the folders with old data, last.go keeps the time of the last
+// repair, groups.go the groups of a host, and claim.go the log to which the snapshots belong.
+// files.go has helpers.
 package repair

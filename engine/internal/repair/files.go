@@ -70,9 +70,9 @@ func namesIn(fsys vfs.FS, dir string, match func(string) bool, folders bool) (fo
 	return found, nil
 }
 
-// snapshotsIn returns the files of all groups in a directory for snapshots, relative to it. A folder
-// counts as a group's only if it has a snapshot. The snapshots of a group come after its other files,
-// so the rest is still recognized if the caller is interrupted.
+// snapshotsIn returns the files of all groups in a directory for snapshots, relative to it. A
+// folder counts as a group's only if it has a snapshot. The snapshots of a group come after its
+// other files, so the rest is still recognized if the caller is interrupted.
 func snapshotsIn(fsys vfs.FS, dir string) (found []string, err error) {
 	groups, err := foldersIn(fsys, dir, datadir.IsGroupFolder)
 	if err != nil {

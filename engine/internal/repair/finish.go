@@ -39,7 +39,8 @@ func (n Node) snapshotMove(m *marker, to destination) move {
 }
 
 // Finish carries out the repair that [Node.Begin] has decided, in this process or an earlier one.
-// It durably leaves directories in which a new node can start. After an error it can be called again.
+// It durably leaves directories in which a new node can start. After an error it can be called
+// again.
 func (n Node) Finish() (Result, error) {
 	m, err := n.readMarker()
 	if err != nil {
@@ -97,8 +98,8 @@ func (n Node) apart(m *marker) (moves []move) {
 	return moves
 }
 
-// checkVolumes returns an error if a volume with old files is not there, as after a reboot. Its files
-// would turn up beside those of the new node later.
+// checkVolumes returns an error if a volume with old files is not there, as after a reboot. Its
+// files would turn up beside those of the new node later.
 func (n Node) checkVolumes(m *marker) error {
 	if (m.SnapshotDir == "") != (n.SnapshotDir == "") {
 		return fmt.Errorf("SnapshotDir is %q, want %q until the repair is finished: %w",

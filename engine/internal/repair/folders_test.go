@@ -83,8 +83,9 @@ var others = []string{
 	"snapshot/20250131.past", "snapshot/1/notes.txt", "wal/notes.TEMP", "wal/1",
 }
 
-// TestDeleteIsInterrupted cuts the power at each step. The time of the repair, which only its folder
-// tells at first, and all files of others must survive, and a second attempt must delete the rest.
+// TestDeleteIsInterrupted cuts the power at each step. The time of the repair, which only its
+// folder tells at first, and all files of others must survive, and a second attempt must delete the
+// rest.
 func TestDeleteIsInterrupted(t *testing.T) {
 	disk := vfs.NewMem()
 	kept := append(slices.Clone(others), oldFolder+"/20250131/report.csv") // version 0.4 moved it there

@@ -16,11 +16,11 @@ import (
 )
 
 // A host may be repaired only if each of its groups can do without it, and a damaged log can't tell
-// which groups those are. So the data directory has an empty file for each: GROUP-7, or GROUP-7.manual
-// if the group's state machine keeps files of its own, or is not known yet.
+// which groups those are. So the data directory has an empty file for each: GROUP-7, or
+// GROUP-7.manual if the group's state machine keeps files of its own, or is not known yet.
 //
-// A version before 0.5 creates groups without listing them. So the list counts as complete only beside
-// [datadir.GroupsListed], which each opening of the log deletes.
+// A version before 0.5 creates groups without listing them. So the list counts as complete only
+// beside [datadir.GroupsListed], which each opening of the log deletes.
 const groupPrefix, manualSuffix = "GROUP-", ".manual"
 
 // groupFile returns the name of a group's plainFile or manualFile.
@@ -85,8 +85,8 @@ func (d Data) CheckManual() error {
 // A goroutine writes all waiting changes as one batch, so that many groups share a sync of the
 // directory.
 //
-// A host must open on a full disk. So if a change fails, the list marks itself as incomplete and ignores
-// further changes. The host then can't repair a damaged log until it has been opened again.
+// A host must open on a full disk. So if a change fails, the list marks itself as incomplete and
+// ignores further changes. The host then can't repair a damaged log until it has been opened again.
 type GroupList struct {
 	fs     vfs.FS
 	dir    string
@@ -98,7 +98,8 @@ type GroupList struct {
 	mu sync.Mutex
 	// kinds has the files of each group as they are once all changes are written.
 	kinds map[codec.GroupID]kind
-	// next has the changes that wait, and writing those that the goroutine has taken. Each may be nil.
+	// next has the changes that wait, and writing those that the goroutine has taken. Each may be
+	// nil.
 	next, writing *batch
 	writer        chan struct{} // closed when the goroutine ends; nil while there is none
 }
@@ -177,8 +178,8 @@ func (l *GroupList) markComplete() error {
 	return l.fs.SyncDir(l.logDir())
 }
 
-// Opening notes a group before it is opened. onDisk says that its state machine keeps files of its own.
-// The group must not write to the log before [GroupList.WhenListed] says so.
+// Opening notes a group before it is opened. onDisk says that its state machine keeps files of its
+// own. The group must not write to the log before [GroupList.WhenListed] says so.
 func (l *GroupList) Opening(group codec.GroupID, onDisk bool) {
 	if !onDisk {
 		l.change(group, plainFile)

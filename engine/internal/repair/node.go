@@ -143,9 +143,9 @@ func (d Data) Groups() []codec.GroupID {
 	return slices.Compact(groups)
 }
 
-// Orphan returns the path of a file or folder that belongs to a log which is gone, or "" if there is none. A
-// new log must not adopt such files: snapshots have the membership of the old node, and a JOIN file
-// says that the old node was added.
+// Orphan returns the path of a file or folder that belongs to a log which is gone, or "" if there
+// is none. A new log must not adopt such files: snapshots have the membership of the old node, and
+// a JOIN file says that the old node was added.
 func (n Node) Orphan() (string, error) {
 	if exists(n.FS, filepath.Join(n.Dir, datadir.Identity)) {
 		return "", nil

@@ -32,7 +32,8 @@ func (g *group) newLeader(old *member) *member {
 	return nil
 }
 
-// A leader whose state machine hangs transfers its leadership to a node that can answer, and reports why.
+// A leader whose state machine hangs transfers its leadership to a node that can answer, and
+// reports why.
 func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	for _, m := range g.members {
@@ -61,7 +62,8 @@ func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 	}
 }
 
-// A leader keeps its leadership if its state machine is slow but makes progress, or if all members hang.
+// A leader keeps its leadership if its state machine is slow but makes progress, or if all members
+// hang.
 func TestLeaderStaysIfNoOtherStateMachineIsFaster(t *testing.T) {
 	for _, hangs := range []bool{true, false} {
 		t.Run(fmt.Sprint("hangs ", hangs), func(t *testing.T) {

@@ -246,7 +246,8 @@ func large(letters ...string) (proposals []string) {
 	return proposals
 }
 
-// TestNoDelayWithoutSyncs: without syncs a frame costs little, and several at once keep all CPUs busy.
+// TestNoDelayWithoutSyncs: without syncs a frame costs little, and several at once keep all CPUs
+// busy.
 func TestNoDelayWithoutSyncs(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	before := leader.Gauges(g.now).Frames
@@ -257,7 +258,8 @@ func TestNoDelayWithoutSyncs(t *testing.T) {
 	}
 }
 
-// TestBarrierAfterDelayedProposals: a barrier's entry comes after all earlier proposals, even delayed ones.
+// TestBarrierAfterDelayedProposals: a barrier's entry comes after all earlier proposals, even
+// delayed ones.
 func TestBarrierAfterDelayedProposals(t *testing.T) {
 	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
 	g, leader := d.g, d.member
@@ -274,7 +276,8 @@ func TestBarrierAfterDelayedProposals(t *testing.T) {
 	}
 }
 
-// TestCloseFinishesDelayedProposals: a closing member finishes earlier proposals, even delayed ones.
+// TestCloseFinishesDelayedProposals: a closing member finishes earlier proposals, even delayed
+// ones.
 func TestCloseFinishesDelayedProposals(t *testing.T) {
 	d := ledAt(t, 100*time.Microsecond, 300*time.Microsecond)
 	g, leader := d.g, d.member
@@ -292,7 +295,8 @@ func TestCloseFinishesDelayedProposals(t *testing.T) {
 	}
 }
 
-// TestCloseWaitsForRoom: earlier proposals wait for the state machine as long as the timeout allows.
+// TestCloseWaitsForRoom: earlier proposals wait for the state machine as long as the timeout
+// allows.
 func TestCloseWaitsForRoom(t *testing.T) {
 	g, leader, _ := led(t, 1)
 	leader.slow = true

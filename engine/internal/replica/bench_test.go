@@ -27,7 +27,8 @@ func (g *group) count() *counting {
 	return c
 }
 
-// write makes one write, and gives each member a round only while it has something to do, as the engine does. Time stands still.
+// write makes one write, and gives each member a round only while it has something to do, as the
+// engine does. Time stands still.
 func (g *group) write(leader *member, data []byte, c *counting) {
 	done := false
 	if err := leader.Propose(&pipeline.Proposal{Data: data, Kind: codec.EntryNormal}, func(_ pipeline.Result, err error) {
@@ -54,7 +55,8 @@ func (g *group) write(leader *member, data []byte, c *counting) {
 	}
 }
 
-// TestCostOfALoneWrite: what three members do for one write. More rounds or steps would cost every write of a program with few clients.
+// TestCostOfALoneWrite: what three members do for one write. More rounds or steps would cost every
+// write of a program with few clients.
 func TestCostOfALoneWrite(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	g.pass(2 * timeout)

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestClosedLeaderHandsOverToAMemberThatCanAnswer, even if the leader could not know yet that another one's state machine hangs: that
-// one has to apply everything before it campaigns, and then the next is asked.
+// TestClosedLeaderHandsOverToAMemberThatCanAnswer, even if the leader could not know yet that
+// another one's state machine hangs: that one has to apply everything before it campaigns, and then
+// the next is asked.
 func TestClosedLeaderHandsOverToAMemberThatCanAnswer(t *testing.T) {
 	for _, first := range []bool{true, false} {
 		g, leader, hangs := led(t, 3)

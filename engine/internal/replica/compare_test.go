@@ -26,8 +26,8 @@ func (g *group) submit(leader *member, data string) {
 	}
 }
 
-// TestStatesAreCompared: a member that alone differs stops, whether it leads or not; any other difference is reported
-// once by each member.
+// TestStatesAreCompared: a member that alone differs stops, whether it leads or not; any other
+// difference is reported once by each member.
 func TestStatesAreCompared(t *testing.T) {
 	for _, by := range []pipeline.Comparison{pipeline.CompareResults, pipeline.CompareDigests} {
 		for _, c := range []struct {
@@ -114,8 +114,8 @@ func TestLostMessagesAboutStates(t *testing.T) {
 	}
 }
 
-// TestOneMemberComparesNothing: a member with a version before 0.3 or another setting does not keep the others from
-// comparing, and reports nothing.
+// TestOneMemberComparesNothing: a member with a version before 0.3 or another setting does not keep
+// the others from comparing, and reports nothing.
 func TestOneMemberComparesNothing(t *testing.T) {
 	g := newComparingGroup(t, 4, pipeline.CompareDigests)
 	g.members[4].compare.by = pipeline.CompareOff

@@ -18,7 +18,8 @@ func (g *group) submitEach(leader *member, lines ...string) {
 	}
 }
 
-// sameDigests checks that two members have the same digest for each entry that both hold, and returns how many those are.
+// sameDigests checks that two members have the same digest for each entry that both hold, and
+// returns how many those are.
 func (g *group) sameDigests(a, b *member) (compared int) {
 	g.t.Helper()
 	for i := codec.Index(1); i <= min(a.Status().LastLog.Index, b.Status().LastLog.Index); i++ {
@@ -33,8 +34,8 @@ func (g *group) sameDigests(a, b *member) (compared int) {
 	return compared
 }
 
-// TestDigestsAgree: members have the same digests, also after entries of an old leader were truncated, and a member
-// without digests adopts them.
+// TestDigestsAgree: members have the same digests, also after entries of an old leader were
+// truncated, and a member without digests adopts them.
 func TestDigestsAgree(t *testing.T) {
 	g, old, _ := led(t, 3)
 	g.submitEach(old, "a", "b")
@@ -69,8 +70,8 @@ func TestDigestsAgree(t *testing.T) {
 	g.sameDigests(next, old)
 }
 
-// TestDigestIsCorrected: after an upgrade, a leader may lack the digest that one member knows. It picks a random one,
-// learns the right one, and passes that on.
+// TestDigestIsCorrected: after an upgrade, a leader may lack the digest that one member knows. It
+// picks a random one, learns the right one, and passes that on.
 func TestDigestIsCorrected(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.submitEach(leader, "a", "b")

@@ -15,7 +15,8 @@ import (
 // divergedFrom reports whether a member knows that another one's log diverged from its own.
 func (m *member) divergedFrom(o *member) bool { return m.table.Conflict(o.id) == peers.Diverged }
 
-// tell sends a member the digest of another one for an entry, as if its log were different if wrong.
+// tell sends a member the digest of another one for an entry, as if its log were different if
+// wrong.
 func (m *member) tell(o *member, id codec.LogID, wrong bool) {
 	past := o.DigestAt(id.Index)
 	if wrong {
@@ -24,8 +25,8 @@ func (m *member) tell(o *member, id codec.LogID, wrong bool) {
 	m.receiveFrom(o.id, control.Digest{Entry: id, Sum: past})
 }
 
-// TestFollowerRejectsSnapshotOfDivergedLeader: the snapshot ends after the follower's log, but with an entry of an
-// earlier leadership than one that is committed here.
+// TestFollowerRejectsSnapshotOfDivergedLeader: the snapshot ends after the follower's log, but with
+// an entry of an earlier leadership than one that is committed here.
 func TestFollowerRejectsSnapshotOfDivergedLeader(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.submit(leader, "x")
@@ -41,8 +42,8 @@ func TestFollowerRejectsSnapshotOfDivergedLeader(t *testing.T) {
 	}
 }
 
-// TestFollowerRejectsSnapshotOfAnotherCluster: it ends after the follower's log, so there is no digest to compare, but its membership has
-// other disks.
+// TestFollowerRejectsSnapshotOfAnotherCluster: it ends after the follower's log, so there is no
+// digest to compare, but its membership has other disks.
 func TestFollowerRejectsSnapshotOfAnotherCluster(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.submit(leader, "x")
@@ -115,7 +116,8 @@ func TestRejectedPeerIsAskedForNoVote(t *testing.T) {
 	}
 }
 
-// TestDivergenceIsTakenBack: a member that rejects another one shows why, and learns that their logs match.
+// TestDivergenceIsTakenBack: a member that rejects another one shows why, and learns that their
+// logs match.
 func TestDivergenceIsTakenBack(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	third := g.members[6-leader.id-follower.id]
@@ -131,8 +133,9 @@ func TestDivergenceIsTakenBack(t *testing.T) {
 	})
 }
 
-// TestDivergenceEndsWithReplacedLog: the logs of two members have diverged. A leader that does not know it replaces one of them by a
-// snapshot, and is lost. The two then share no entry whose digest they could compare, but need each other.
+// TestDivergenceEndsWithReplacedLog: the logs of two members have diverged. A leader that does not
+// know it replaces one of them by a snapshot, and is lost. The two then share no entry whose digest
+// they could compare, but need each other.
 func TestDivergenceEndsWithReplacedLog(t *testing.T) {
 	for _, found := range []string{"by both", "by the member behind", "by the replaced one"} {
 		t.Run(found, func(t *testing.T) {
@@ -197,7 +200,8 @@ func ledWithWitness(t *testing.T) (g *group, leader, other, witness *member) {
 	return g, leader, g.members[3-leader.id], witness
 }
 
-// TestWitnessElectsNoDivergedNode: it has no entries to compare, and the log of the node that diverged is longer than its own.
+// TestWitnessElectsNoDivergedNode: it has no entries to compare, and the log of the node that
+// diverged is longer than its own.
 func TestWitnessElectsNoDivergedNode(t *testing.T) {
 	for _, diverged := range []bool{false, true} {
 		g, leader, other, _ := ledWithWitness(t)
@@ -226,7 +230,8 @@ func TestWitnessElectsNoDivergedNode(t *testing.T) {
 	}
 }
 
-// TestSnapshotHasTheLeadersDigest: a member gets a snapshot up to an entry of which a node with another log has told its digest, too.
+// TestSnapshotHasTheLeadersDigest: a member gets a snapshot up to an entry of which a node with
+// another log has told its digest, too.
 func TestSnapshotHasTheLeadersDigest(t *testing.T) {
 	for _, last := range []bool{false, true} {
 		g, leader, behind := led(t, 3)
@@ -254,8 +259,8 @@ func TestSnapshotHasTheLeadersDigest(t *testing.T) {
 	}
 }
 
-// TestMemberAddedAgainIsChecked: an ordinary member is removed, and added again as a witness by mistake. It must not hear of that, since it
-// would stop.
+// TestMemberAddedAgainIsChecked: an ordinary member is removed, and added again as a witness by
+// mistake. It must not hear of that, since it would stop.
 func TestMemberAddedAgainIsChecked(t *testing.T) {
 	g, leader, again := led(t, 3)
 	g.pass(2 * timeout)
@@ -279,8 +284,8 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 	}
 }
 
-// TestDigestAheadOfTheLeaderIsComparedLater: a restored leader writes an entry between a peer's digest of another one with that log ID
-// and the peer's acknowledgement.
+// TestDigestAheadOfTheLeaderIsComparedLater: a restored leader writes an entry between a peer's
+// digest of another one with that log ID and the peer's acknowledgement.
 func TestDigestAheadOfTheLeaderIsComparedLater(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.pass(timeout)

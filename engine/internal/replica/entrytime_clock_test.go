@@ -192,7 +192,8 @@ func TestLeaderThatIsBehindWritesTheAgreedTime(t *testing.T) {
 	wantNotices[event.ClockAhead](g, 2, false)
 }
 
-// TestTimeFarAheadPassesAtItsFullRate also shows that it counts from the election, without any write.
+// TestTimeFarAheadPassesAtItsFullRate also shows that it counts from the election, without any
+// write.
 func TestTimeFarAheadPassesAtItsFullRate(t *testing.T) {
 	g := newTimedGroup(t, 3, decade, decade, decade)
 	clear(g.offsets)
@@ -233,7 +234,8 @@ func TestTrustClock(t *testing.T) {
 	}
 }
 
-// TestLeaderReadsItsLogBeforeItProposes: until then it can't know that the log has a time, or which.
+// TestLeaderReadsItsLogBeforeItProposes: until then it can't know that the log has a time, or
+// which.
 func TestLeaderReadsItsLogBeforeItProposes(t *testing.T) {
 	for _, entryTime := range []bool{false, true} {
 		g := newTimedGroup(t, 1, 0)

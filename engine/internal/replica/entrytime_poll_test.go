@@ -126,7 +126,8 @@ func TestLeaderAmongOlderVoters(t *testing.T) {
 	g.wantTime(day)
 }
 
-// TestRestrictedLeaderChecksItsClock: the log got its time at level 1, and one member keeps it there.
+// TestRestrictedLeaderChecksItsClock: the log got its time at level 1, and one member keeps it
+// there.
 func TestRestrictedLeaderChecksItsClock(t *testing.T) {
 	g := &timedGroup{group: newGroup(t, 3), start: time.UnixMilli(1_700_000_000_000)}
 	g.members[2].adjust = ofLevel1

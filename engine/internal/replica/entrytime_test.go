@@ -44,8 +44,8 @@ func TestLeaderWithoutItsSnapshotWritesNoTime(t *testing.T) {
 	}
 }
 
-// TestTimeUnderClocksThatDiffer: a leader's time is that of its clock. If the next leader's is behind, time passes at half its rate until the clock
-// has caught up, and it never goes back.
+// TestTimeUnderClocksThatDiffer: a leader's time is that of its clock. If the next leader's is
+// behind, time passes at half its rate until the clock has caught up, and it never goes back.
 func TestTimeUnderClocksThatDiffer(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	const behind = 1200 * time.Millisecond

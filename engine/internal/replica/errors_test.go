@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/pipeline/session"
 )
 
-// Peers recognize these errors by their text. After a change, callers in a cluster of mixed versions
-// would get wrong log IDs or errors.
+// Peers recognize these errors by their text. After a change, callers in a cluster of mixed
+// versions would get wrong log IDs or errors.
 func TestErrorTextsThatPeersCompare(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]string{

@@ -17,7 +17,8 @@ func (g *group) disconnect(from, to codec.NodeID) {
 
 func (g *group) reconnect() { g.apart, g.lost = nil, nil }
 
-// TestProposalWaitsForTheConnectionToTheLeader: a node that has just started knows its leader before it is connected.
+// TestProposalWaitsForTheConnectionToTheLeader: a node that has just started knows its leader
+// before it is connected.
 func TestProposalWaitsForTheConnectionToTheLeader(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(follower.id, leader.id)
@@ -34,8 +35,8 @@ func TestProposalWaitsForTheConnectionToTheLeader(t *testing.T) {
 	}
 }
 
-// TestProposalWithoutConnectionIsRefused: nothing was sent, so the caller learns that the proposal had no effect, and
-// which node leads.
+// TestProposalWithoutConnectionIsRefused: nothing was sent, so the caller learns that the proposal
+// had no effect, and which node leads.
 func TestProposalWithoutConnectionIsRefused(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(follower.id, leader.id)
@@ -50,8 +51,8 @@ func TestProposalWithoutConnectionIsRefused(t *testing.T) {
 	}
 }
 
-// TestAnswerWaitsForTheConnectionToItsAsker: a node that has just started may reach the leader before the leader
-// reaches it.
+// TestAnswerWaitsForTheConnectionToItsAsker: a node that has just started may reach the leader
+// before the leader reaches it.
 func TestAnswerWaitsForTheConnectionToItsAsker(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	g.disconnect(leader.id, follower.id)
@@ -75,7 +76,8 @@ func TestAnswerWaitsForTheConnectionToItsAsker(t *testing.T) {
 	}
 }
 
-// TestRouteOfAWrite: it is sent only to a leader that can take it, and waits for one as long as that may come.
+// TestRouteOfAWrite: it is sent only to a leader that can take it, and waits for one as long as
+// that may come.
 func TestRouteOfAWrite(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	over, soon := timerAt(follower.Now()), timerAt(follower.Now().Add(timeout))

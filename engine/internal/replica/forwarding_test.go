@@ -49,8 +49,8 @@ func TestAnswerThatCameBeforeTheLaneBroke(t *testing.T) {
 	}
 }
 
-// TestRefusalOfAnEarlierLeadership: it says nothing about a leadership that the same node has won since, so the
-// proposal goes there at once.
+// TestRefusalOfAnEarlierLeadership: it says nothing about a leadership that the same node has won
+// since, so the proposal goes there at once.
 func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 	g, first, follower := led(t, 3)
 	second := g.members[6-first.id-follower.id]
@@ -87,8 +87,8 @@ func TestRefusalOfAnEarlierLeadership(t *testing.T) {
 	}
 }
 
-// TestAbandonedProposalIsNotSent: its caller stopped waiting before the round. A proposal that was already sent is
-// forgotten.
+// TestAbandonedProposalIsNotSent: its caller stopped waiting before the round. A proposal that was
+// already sent is forgotten.
 func TestAbandonedProposalIsNotSent(t *testing.T) {
 	_, _, follower := led(t, 3)
 	f, a := forwarding1("x")
@@ -118,8 +118,8 @@ func (coldLog) Frame(codec.Index) (codec.Frame, bool) { return codec.Frame{}, fa
 
 func (coldLog) ReadFrame(codec.Index, func(codec.Frame, error)) {}
 
-// TestAnswersBehindAColdFrameAreBounded: answers wait behind frames that are read from disk. Those beyond the limit are
-// dropped, and their callers are told.
+// TestAnswersBehindAColdFrameAreBounded: answers wait behind frames that are read from disk. Those
+// beyond the limit are dropped, and their callers are told.
 func TestAnswersBehindAColdFrameAreBounded(t *testing.T) {
 	r := &Replica{cfg: Config{ForwardBytesMax: 250}, streams: pipeline.NewStreamStage(coldLog{}, nil, nil)}
 	r.serving = newServing(r)
@@ -189,8 +189,8 @@ func TestForwardsBesideAFailureAreAnswered(t *testing.T) {
 	}
 }
 
-// TestUnexpectedAnswersAreDropped: answers from another node, to an earlier boot, or that come twice are dropped; an
-// unreadable one leaves the outcome unknown.
+// TestUnexpectedAnswersAreDropped: answers from another node, to an earlier boot, or that come
+// twice are dropped; an unreadable one leaves the outcome unknown.
 func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	r := &Replica{work: &Work{}}
 	r.removal, r.forwarding = removal{r: r}, newForwarding(r)
@@ -222,8 +222,8 @@ func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	}
 }
 
-// TestProposalWaitsForALeaderThatResumes: after a restart of all nodes, the previous leader refuses proposals until it
-// leads again under the same vote.
+// TestProposalWaitsForALeaderThatResumes: after a restart of all nodes, the previous leader refuses
+// proposals until it leads again under the same vote.
 func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	refused := false
@@ -247,7 +247,8 @@ func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 	}
 }
 
-// TestOwnWriteIsAppliedWithItsAnswer: the follower does not wait for a heartbeat to learn of the commit.
+// TestOwnWriteIsAppliedWithItsAnswer: the follower does not wait for a heartbeat to learn of the
+// commit.
 func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 	g, _, follower := led(t, 3)
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageHeartbeat }
@@ -259,7 +260,8 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 	}
 }
 
-// TestDroppedProposalsDoNotBlockTheQueue: a leader drops packets for which it has no room, and never answers them.
+// TestDroppedProposalsDoNotBlockTheQueue: a leader drops packets for which it has no room, and
+// never answers them.
 func TestDroppedProposalsDoNotBlockTheQueue(t *testing.T) {
 	g, _, follower := led(t, 3)
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
@@ -303,7 +305,8 @@ func TestPartlyCommittedFrameIsNotRead(t *testing.T) {
 	}
 }
 
-// TestLoneForwarderWaitsForNoOthers: that holds from its first call, and again once others have left.
+// TestLoneForwarderWaitsForNoOthers: that holds from its first call, and again once others have
+// left.
 func TestLoneForwarderWaitsForNoOthers(t *testing.T) {
 	w := newForwarder(t)
 	for _, want := range []bool{false, true} {

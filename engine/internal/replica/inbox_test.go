@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestInboxTakesALargePacketBehindSmallOnes: only a full inbox drops packets, so one above the limit gets through on a node that always has a few
-// heartbeats waiting.
+// TestInboxTakesALargePacketBehindSmallOnes: only a full inbox drops packets, so one above the
+// limit gets through on a node that always has a few heartbeats waiting.
 func TestInboxTakesALargePacketBehindSmallOnes(t *testing.T) {
 	const bytesMax = 1000
 	heartbeat, large := codec.Packet{}, codec.Packet{Data: codec.SealData(make([]byte, 10*bytesMax))}

@@ -40,8 +40,8 @@ func (m *member) set(id codec.NodeID, address string) {
 	}
 }
 
-// TestLeaderCorrectsAddresses: only if a member has left its address in the membership, and is reached at the one that
-// it names now.
+// TestLeaderCorrectsAddresses: only if a member has left its address in the membership, and is
+// reached at the one that it names now.
 func TestLeaderCorrectsAddresses(t *testing.T) {
 	t.Parallel()
 	const old, now = "10.0.0.2:7001", "10.0.0.9:7001"
@@ -91,8 +91,8 @@ func TestLeaderCorrectsAddresses(t *testing.T) {
 	}
 }
 
-// TestLeaderKeepsAddressesSetByOperators: an operator may set an address before the member moves there. Once it was there,
-// the leader follows it again.
+// TestLeaderKeepsAddressesSetByOperators: an operator may set an address before the member moves
+// there. Once it was there, the leader follows it again.
 func TestLeaderKeepsAddressesSetByOperators(t *testing.T) {
 	t.Parallel()
 	const old, planned, later = "10.0.0.2:7001", "10.0.0.3:7001", "10.0.0.4:7001"
@@ -130,8 +130,8 @@ func TestMovedLeaderCorrectsItself(t *testing.T) {
 	}
 }
 
-// TestLeaderCorrectsSharedAddresses: a member was taken for lost and got the address of the learner that was to replace it. It returns
-// where it was.
+// TestLeaderCorrectsSharedAddresses: a member was taken for lost and got the address of the learner
+// that was to replace it. It returns where it was.
 func TestLeaderCorrectsSharedAddresses(t *testing.T) {
 	t.Parallel()
 	const home, shared = "10.0.0.2:7001", "10.0.0.3:7001"

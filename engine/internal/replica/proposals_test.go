@@ -101,7 +101,8 @@ func checkAllSucceed(g *group, a *answers, writes int) {
 	}
 }
 
-// The writes that wait for the next round were accepted, so the leader serves them before it leaves.
+// The writes that wait for the next round were accepted, so the leader serves them before it
+// leaves.
 func TestTransferWaitsForUncompressedWrites(t *testing.T) {
 	for name, request := range leaveRequests(0) {
 		t.Run(name, func(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestFormerMembersStayConnected for a while: they and the others wait for answers, such as to forwarded proposals.
+// TestFormerMembersStayConnected for a while: they and the others wait for answers, such as to
+// forwarded proposals.
 func TestFormerMembersStayConnected(t *testing.T) {
 	g, leader, follower := led(t, 3) // which has just begun, so the first membership is as young as the next
 	third := g.members[6-leader.id-follower.id]

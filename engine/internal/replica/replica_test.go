@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestWrite follows a write through a group: proposed, committed, applied everywhere, answered once.
+// TestWrite follows a write through a group: proposed, committed, applied everywhere, answered
+// once.
 func TestWrite(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	var committed []codec.LogID
@@ -33,8 +34,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestLostLeadershipLeavesNothing: callers of an isolated leader get an unknown outcome, and those that wait for the
-// commit are forgotten.
+// TestLostLeadershipLeavesNothing: callers of an isolated leader get an unknown outcome, and those
+// that wait for the commit are forgotten.
 func TestLostLeadershipLeavesNothing(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
@@ -52,8 +53,8 @@ func TestLostLeadershipLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestPausedFollowerWaitsForItsLeader: a follower that runs long after its deadline waits one more heartbeat
-// interval; one that runs in time does not.
+// TestPausedFollowerWaitsForItsLeader: a follower that runs long after its deadline waits one more
+// heartbeat interval; one that runs in time does not.
 func TestPausedFollowerWaitsForItsLeader(t *testing.T) {
 	for _, late := range []time.Duration{0, 10 * timeout} {
 		g, _, follower := led(t, 3)
@@ -73,8 +74,8 @@ func TestPausedFollowerWaitsForItsLeader(t *testing.T) {
 	}
 }
 
-// TestLearnersDontConnectToEachOther: a learner connects to the voters only, unless it leads; voters connect to
-// all. Earlier peers stay until a change is committed.
+// TestLearnersDontConnectToEachOther: a learner connects to the voters only, unless it leads;
+// voters connect to all. Earlier peers stay until a change is committed.
 func TestLearnersDontConnectToEachOther(t *testing.T) {
 	var nodes []codec.Node
 	for id := codec.NodeID(1); id <= 300; id++ {
@@ -133,8 +134,8 @@ func TestUnknownPeersAreEvicted(t *testing.T) {
 	}
 }
 
-// TestSilentLeaderIsForgotten: callers no longer see it if no other can be elected, and see it again once it is heard.
-// A pause shorter than an election changes nothing.
+// TestSilentLeaderIsForgotten: callers no longer see it if no other can be elected, and see it
+// again once it is heard. A pause shorter than an election changes nothing.
 func TestSilentLeaderIsForgotten(t *testing.T) {
 	t.Parallel()
 	g, leader, follower := led(t, 3)

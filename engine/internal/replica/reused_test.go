@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// resumeWithoutLastEntries restores a leader to before two entries that only one follower has. The leader resumes
-// without that follower, and commits its blank entry and another one under the same log IDs.
+// resumeWithoutLastEntries restores a leader to before two entries that only one follower has. The
+// leader resumes without that follower, and commits its blank entry and another one under the same
+// log IDs.
 func resumeWithoutLastEntries(t *testing.T) (g *group, leader, stale *member) {
 	g, leader, stale = led(t, 3)
 	g.pass(timeout)
@@ -57,7 +58,8 @@ func TestFollowerAppliesNothingUnderReusedLogIDs(t *testing.T) {
 	}
 }
 
-// A probe inside a frame has no digest, so the follower would take its entries for those of the leader.
+// A probe inside a frame has no digest, so the follower would take its entries for those of the
+// leader.
 func TestProbeComparesLogsThatShareALogID(t *testing.T) {
 	t.Parallel()
 	g, resumed, stale := resumeWithoutLastEntries(t)
@@ -81,8 +83,8 @@ func TestProbeComparesLogsThatShareALogID(t *testing.T) {
 	}
 }
 
-// A restored node may have committed entries alone, but nobody else can tell it of those. Once all others have reported,
-// it must vote again.
+// A restored node may have committed entries alone, but nobody else can tell it of those. Once all
+// others have reported, it must vote again.
 func TestRestoredNodeThatIsAWriteQuorumVotesAgain(t *testing.T) {
 	t.Parallel()
 	g, leader, back := led(t, 2)

@@ -13,8 +13,9 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// TestRolledBackNodeGivesNoVoteAtOnce: a node learns that its disk was rolled back, and is asked for a vote in the same round. It
-// may have forgotten an entry that the candidate lacks, also if that led when the disk was copied.
+// TestRolledBackNodeGivesNoVoteAtOnce: a node learns that its disk was rolled back, and is asked
+// for a vote in the same round. It may have forgotten an entry that the candidate lacks, also if
+// that led when the disk was copied.
 func TestRolledBackNodeGivesNoVoteAtOnce(t *testing.T) {
 	t.Parallel()
 	for _, again := range []bool{false, true} {
@@ -61,7 +62,8 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	}
 }
 
-// TestLateWordOfAnOldRun: an answer to a greeting of a node's last run arrives before the next one has begun.
+// TestLateWordOfAnOldRun: an answer to a greeting of a node's last run arrives before the next one
+// has begun.
 func TestLateWordOfAnOldRun(t *testing.T) {
 	t.Parallel()
 	_, leader, follower := led(t, 3)
@@ -73,7 +75,8 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 	}
 }
 
-// TestToldNodeRemembersAtRestart: a node that knows that it has lost entries votes for no shorter log after a restart either.
+// TestToldNodeRemembersAtRestart: a node that knows that it has lost entries votes for no shorter
+// log after a restart either.
 func TestToldNodeRemembersAtRestart(t *testing.T) {
 	t.Parallel()
 	g, leader, back := led(t, 3)
@@ -116,7 +119,8 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	}
 }
 
-// TestLeaderStoresProgressInTime: what a member has acknowledged is stored before its disk can go back unnoticed.
+// TestLeaderStoresProgressInTime: what a member has acknowledged is stored before its disk can go
+// back unnoticed.
 func TestLeaderStoresProgressInTime(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(g *group, leader, follower *member){
@@ -141,7 +145,8 @@ func TestLeaderStoresProgressInTime(t *testing.T) {
 	}
 }
 
-// TestHelloBeforeTheMembership: a node that joins remembers the epoch of a peer that greeted it before it knew the members.
+// TestHelloBeforeTheMembership: a node that joins remembers the epoch of a peer that greeted it
+// before it knew the members.
 func TestHelloBeforeTheMembership(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
@@ -160,7 +165,8 @@ func TestHelloBeforeTheMembership(t *testing.T) {
 	}
 }
 
-// TestCommittedIsToldToAPeerThatDoesNotAsk: a restarted peer that learns this node's level from its request has none of its own.
+// TestCommittedIsToldToAPeerThatDoesNotAsk: a restarted peer that learns this node's level from its
+// request has none of its own.
 func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 	t.Parallel()
 	g, leader, follower := led(t, 3)
@@ -179,7 +185,8 @@ func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 }
 
 // toldByNode3 restarts members 1 and 2 of a group, and has member 3 tell them that they were rolled
-// back and where its log ends, given their last entry. Member 3 reports that end, and says nothing else.
+// back and where its log ends, given their last entry. Member 3 reports that end, and says nothing
+// else.
 func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func(*codec.Packet) bool) *group {
 	g, leader, _ := led(t, 3)
 	g.submit(leader, "x")
@@ -406,7 +413,8 @@ func restoredBesideLeader(t *testing.T) (g *group, leader, back, third *member) 
 	return g, leader, back, third
 }
 
-// TestLeadersWordIsNotEnough: the silent voter may have elected a later leader with the restored one.
+// TestLeadersWordIsNotEnough: the silent voter may have elected a later leader with the restored
+// one.
 func TestLeadersWordIsNotEnough(t *testing.T) {
 	t.Parallel()
 	for name, remedy := range map[string]func(g *group, back *member){
@@ -446,7 +454,8 @@ func TestRemovalOfTheSilentVoterEndsNoWait(t *testing.T) {
 	}
 }
 
-// TestLiftedFloorKeepsReportedVotes: an operator gives up entries, not the promises to later leaders.
+// TestLiftedFloorKeepsReportedVotes: an operator gives up entries, not the promises to later
+// leaders.
 func TestLiftedFloorKeepsReportedVotes(t *testing.T) {
 	t.Parallel()
 	g, leader, back, _ := restoredBesideLeader(t)

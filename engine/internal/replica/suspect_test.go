@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/control"
 )
 
-// hearNewEpoch gives a member the Hello that a peer sends after a start, or after its log was replaced.
+// hearNewEpoch gives a member the Hello that a peer sends after a start, or after its log was
+// replaced.
 func (m *member) hearNewEpoch(peer *member) {
 	epoch := m.metadata.Epoch(peer.id)
 	epoch.Number++
@@ -105,7 +106,8 @@ func TestSuspectPeerGetsNoReadIndex(t *testing.T) {
 	}
 }
 
-// TestRestartedWitnessElectsNoDivergedNode: the witness has lost the digest, but the candidate has seen it.
+// TestRestartedWitnessElectsNoDivergedNode: the witness has lost the digest, but the candidate has
+// seen it.
 func TestRestartedWitnessElectsNoDivergedNode(t *testing.T) {
 	g, leader, other, witness := ledWithWitness(t)
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
@@ -117,8 +119,8 @@ func TestRestartedWitnessElectsNoDivergedNode(t *testing.T) {
 	}
 }
 
-// TestSuspectAcknowledgementWaitsForItsDigest: the peer sends it only once, so it must count as soon
-// as the digests match, unless it may be about other entries.
+// TestSuspectAcknowledgementWaitsForItsDigest: the peer sends it only once, so it must count as
+// soon as the digests match, unless it may be about other entries.
 func TestSuspectAcknowledgementWaitsForItsDigest(t *testing.T) {
 	for _, meanwhile := range []string{"nothing", "a difference", "a new epoch"} {
 		t.Run(meanwhile, func(t *testing.T) {

@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// The store trusts a peer as soon as its disk is saved, but the member learns that from its inbox, perhaps a round later.
+// The store trusts a peer as soon as its disk is saved, but the member learns that from its inbox,
+// perhaps a round later.
 func TestPacketsAreKeptUntilTheMemberHearsThatTheirSenderIsTrusted(t *testing.T) {
 	g := newGroup(t, 3)
 	late := g.members[3]

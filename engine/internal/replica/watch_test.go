@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestFlushTimes: they outlast a role. A leader that sleeps through its flush must not take the wait for its
-// peers for the time of its disk.
+// TestFlushTimes: they outlast a role. A leader that sleeps through its flush must not take the
+// wait for its peers for the time of its disk.
 func TestFlushTimes(t *testing.T) {
 	const sync = 120 * time.Millisecond
 	for _, sleeps := range []bool{false, true} {

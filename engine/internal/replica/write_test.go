@@ -26,8 +26,8 @@ func seal(t *testing.T, by codec.LeaderID, kind codec.EntryKind, first codec.Ind
 	return f
 }
 
-// TestRefusedFrameIsNotWritten: a leader may refuse a deposed leader's append and append its own entry in the same
-// step. It must write its own entry, at any pair of indexes.
+// TestRefusedFrameIsNotWritten: a leader may refuse a deposed leader's append and append its own
+// entry in the same step. It must write its own entry, at any pair of indexes.
 func TestRefusedFrameIsNotWritten(t *testing.T) {
 	membership := codec.NewMembership(codec.OneLeaderPerTerm, codec.Node{ID: 1}, codec.Node{ID: 2})
 	size := codec.FrameHeaderSize + len(codec.AppendEntry(nil, codec.AppendMembership(nil, &membership)))
@@ -51,7 +51,8 @@ func TestRefusedFrameIsNotWritten(t *testing.T) {
 	}
 }
 
-// TestRestOfFrameIsWritten: if the log holds the start of a frame, the rest is written as the sender has it.
+// TestRestOfFrameIsWritten: if the log holds the start of a frame, the rest is written as the
+// sender has it.
 func TestRestOfFrameIsWritten(t *testing.T) {
 	came := seal(t, leader, codec.EntryNormal, 3, 4)
 	for first := codec.Index(3); first <= 6; first++ {

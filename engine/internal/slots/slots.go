@@ -9,8 +9,9 @@ import (
 
 // Slots are given to groups in the order in which they asked.
 //
-// A group that gets nothing done for a while does not count: its state machine or peer may have blocked for ever, and must not keep others
-// out. It keeps its slot, and counts again when it goes on.
+// A group that gets nothing done for a while does not count: its state machine or peer may have
+// blocked for ever, and must not keep others out. It keeps its slot, and counts again when it goes
+// on.
 //
 // Owner: none. mu guards tickets, because groups ask independently of each other.
 type Slots struct {
@@ -22,7 +23,8 @@ type Slots struct {
 	tickets []*Ticket // in the order of asking
 }
 
-// New returns a number of slots. stallTimeout is how long a group counts after it got something done, by the clock now.
+// New returns a number of slots. stallTimeout is how long a group counts after it got something
+// done, by the clock now.
 func New(max int, stallTimeout time.Duration, now func() time.Time) *Slots {
 	return &Slots{max: max, stallTimeout: stallTimeout, now: now}
 }
@@ -37,8 +39,8 @@ type Ticket struct {
 	last time.Time // call of [Ticket.TryHold]; guarded by the same
 }
 
-// Ask queues for a slot. wake is called when the group may get one, and must not block. The caller calls [Ticket.End] when it needs the
-// slot no more. Nil Slots have no limit.
+// Ask queues for a slot. wake is called when the group may get one, and must not block. The caller
+// calls [Ticket.End] when it needs the slot no more. Nil Slots have no limit.
 func (s *Slots) Ask(wake func()) *Ticket {
 	if s == nil {
 		return nil

@@ -14,14 +14,14 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// SpoolName is the file in the snapshot directory that collects the parts of a state. The store deletes a leftover file
-// at startup: the parts are in the log, and are applied again.
+// SpoolName is the file in the snapshot directory that collects the parts of a state. The store
+// deletes a leftover file at startup: the parts are in the log, and are applied again.
 const SpoolName = "restore.TEMP"
 
-// collector assembles a state that is restored through the log; it replaces the old state at the last part's entry.
-// Only earlier entries decide whether a part counts, so all nodes agree. A state is abandoned at the next begin, at a
-// part out of order, and when the leadership of its begin is over. Until then no snapshot may be taken: a node that
-// starts from it would lack the first parts.
+// collector assembles a state that is restored through the log; it replaces the old state at the
+// last part's entry. Only earlier entries decide whether a part counts, so all nodes agree. A state
+// is abandoned at the next begin, at a part out of order, and when the leadership of its begin is
+// over. Until then no snapshot may be taken: a node that starts from it would lack the first parts.
 //
 // Owner: the applier's goroutine, except for open and completed.
 type collector struct {
@@ -105,8 +105,9 @@ func (c *collector) begin(e *Entry, leader codec.LeaderID) error {
 	return nil
 }
 
-// add saves a part. If the disk fails, the caller that proposed the part is told, so that a leader stops sending a state that it can't store.
-// Other nodes only count the parts: an incomplete state has no effect yet, and may never have one.
+// add saves a part. If the disk fails, the caller that proposed the part is told, so that a leader
+// stops sending a state that it can't store. Other nodes only count the parts: an incomplete state
+// has no effect yet, and may never have one.
 func (c *collector) add(open *collecting, b []byte) (added pipeline.Collected, err error) {
 	if c.broken == nil {
 		_, c.broken = c.file.WriteAt(b, int64(open.size))
@@ -125,7 +126,8 @@ func (c *collector) add(open *collecting, b []byte) (added pipeline.Collected, e
 	return added, err
 }
 
-// complete keeps the file until it is read. It returns an error if a part could not be saved, or the log needed the space.
+// complete keeps the file until it is read. It returns an error if a part could not be saved, or
+// the log needed the space.
 func (c *collector) complete(open *collecting) error {
 	if c.broken == nil {
 		c.broken = c.file.Complete()
@@ -136,8 +138,8 @@ func (c *collector) complete(open *collecting) error {
 	return nil
 }
 
-// drop abandons the state and deletes its file. That may be a complete state that was never read, because an on-disk
-// state machine had it already.
+// drop abandons the state and deletes its file. That may be a complete state that was never read,
+// because an on-disk state machine had it already.
 func (c *collector) drop() error {
 	if c.open.Load() != nil {
 		c.set(nil)
@@ -163,8 +165,8 @@ type spoolReader struct {
 
 func (s *spoolReader) Close() error { return s.c.drop() }
 
-// blocks reports whether a state is being collected at an entry of this leadership. A state of an earlier one is
-// abandoned.
+// blocks reports whether a state is being collected at an entry of this leadership. A state of an
+// earlier one is abandoned.
 func (c *collector) blocks(leader codec.LeaderID) (bool, error) {
 	open := c.open.Load()
 	if open == nil || open.leader == leader {

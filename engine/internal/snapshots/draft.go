@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// draftLevel is the protocol level that a peer needs to receive a snapshot while it is written. Other peers wait for its end.
+// draftLevel is the protocol level that a peer needs to receive a snapshot while it is written.
+// Other peers wait for its end.
 const draftLevel = codec.Level3
 
 // draft is a snapshot with a state that peers can get while it is written.
@@ -17,8 +18,8 @@ const draftLevel = codec.Level3
 // Owner: the member's rounds.
 type draft struct {
 	*snapshot.Draft
-	// number is the [codec.SnapshotChunk].Draft. It comes from the clock, so that it differs from those of earlier processes. If it
-	// does not, the peer's checksums reject the mixture.
+	// number is the [codec.SnapshotChunk].Draft. It comes from the clock, so that it differs from
+	// those of earlier processes. If it does not, the peer's checksums reject the mixture.
 	number uint64
 	// info has only the base and the log digest until the snapshot is durable.
 	info snapshot.Info
@@ -30,7 +31,8 @@ func (t *creating) offerDraft(run *attempt, d *snapshot.Draft, info snapshot.Inf
 	run.draft = &draft{Draft: d, number: t.drafts, info: info}
 }
 
-// draftFor returns the snapshot that is being written, if a peer can use it. Otherwise it returns nil.
+// draftFor returns the snapshot that is being written, if a peer can use it. Otherwise it returns
+// nil.
 func (ss *sending) draftFor(s *send) *draft {
 	g := ss.g
 	run := g.create.running

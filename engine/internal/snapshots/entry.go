@@ -25,9 +25,9 @@ const (
 // Token identifies the parts of one call of Raft.Restore.
 type Token [16]byte
 
-// Entry is the data of an entry of kind restore. Layout, little endian: version (1), step (1), token (16). A part adds
-// its number, starting at 0 (8), and its bytes; an end adds the number of parts (8), the size of the state (8) and its
-// SHA-256 (32).
+// Entry is the data of an entry of kind restore. Layout, little endian: version (1), step (1),
+// token (16). A part adds its number, starting at 0 (8), and its bytes; an end adds the number of
+// parts (8), the size of the state (8) and its SHA-256 (32).
 type Entry struct {
 	Step  Step
 	Token Token
@@ -60,7 +60,8 @@ func (e *Entry) Append(dst []byte) []byte {
 	return dst
 }
 
-// ReadEntry decodes src, which must hold exactly one entry. Errors wrap [codec.ErrVersion] or [codec.ErrCorrupt].
+// ReadEntry decodes src, which must hold exactly one entry. Errors wrap [codec.ErrVersion] or
+// [codec.ErrCorrupt].
 func ReadEntry(src []byte) (e Entry, err error) {
 	if len(src) > 0 && src[0] != entryVersion {
 		return e, fmt.Errorf("restore entry of version %d, want %d: %w", src[0], entryVersion, codec.ErrVersion)

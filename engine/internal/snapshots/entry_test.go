@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestRestoreEntryBytes: each step is read as it was written. Other lengths are corrupt, and entries of later versions
-// are reported as such.
+// TestRestoreEntryBytes: each step is read as it was written. Other lengths are corrupt, and
+// entries of later versions are reported as such.
 func TestRestoreEntryBytes(t *testing.T) {
 	t.Parallel()
 	for _, e := range []Entry{

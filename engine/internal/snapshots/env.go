@@ -10,15 +10,17 @@ import (
 	"github.com/millrace/millrace/engine/shipment"
 )
 
-// Env runs a group's work outside the rounds of its member. None of its functions but Sleep may block.
+// Env runs a group's work outside the rounds of its member. None of its functions but Sleep may
+// block.
 type Env struct {
 	// Send sends packets on the snapshot stream.
 	Send func([]codec.Packet)
-	// Run runs a job that may wait for a disk. Post runs a function in the next round, or returns false if there will
-	// be none.
+	// Run runs a job that may wait for a disk. Post runs a function in the next round, or returns
+	// false if there will be none.
 	Run  func(job func())
 	Post func(func()) bool
-	// Sleep lets a job wait for a time, which may be 0, and other work run meanwhile. It fails if the context ends.
+	// Sleep lets a job wait for a time, which may be 0, and other work run meanwhile. It fails if
+	// the context ends.
 	Sleep func(context.Context, time.Duration) error
 	// Drive runs senders and the receiver.
 	Drive shipment.Driver

@@ -24,6 +24,6 @@ var errOtherCluster = errors.New("its membership has other data directories for 
 // errOtherImport is why an import is not kept.
 var errOtherImport = errors.New("it is an import, and the cluster began with another state")
 
-// ErrKept is wrapped by [Config.Remove] if the system refuses to delete a file. Call it again before
-// the group is used.
+// ErrKept is wrapped by [Config.Remove] if the system refuses to delete a file. Call it again
+// before the group is used.
 var ErrKept = errors.New("a file could not be deleted")

@@ -8,8 +8,9 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// Heal implements [replica.Snapshots]. A log with a damaged record can't be opened again, so the group purges the entries up to
-// there as soon as a snapshot contains them, whatever its policies say. The log then deletes the file. Heal is called in a round.
+// Heal implements [replica.Snapshots]. A log with a damaged record can't be opened again, so the
+// group purges the entries up to there as soon as a snapshot contains them, whatever its policies
+// say. The log then deletes the file. Heal is called in a round.
 func (g *Group) Heal(upTo codec.Index, cause error) bool {
 	canPurge := g.CanPurge()
 	// The damage is already known, or no longer in the log.
@@ -35,7 +36,8 @@ func (g *Group) healWants() bool {
 	return g.damaged > g.newest.Base.ID.Index && g.damaged <= g.member.Given()
 }
 
-// healRound purges a damaged entry once that is possible. The core refuses while a peer is catching up from an earlier one.
+// healRound purges a damaged entry once that is possible. The core refuses while a peer is catching
+// up from an earlier one.
 func (g *Group) healRound() {
 	if g.damaged == 0 {
 		return

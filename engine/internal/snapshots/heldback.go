@@ -11,7 +11,8 @@ import (
 const (
 	// heldBackMax is how long the default rate may slow a transfer down before that is logged.
 	heldBackMax = time.Minute
-	// heldBackGapMax is the most time that one observation stands for, so that a pause does not count.
+	// heldBackGapMax is the most time that one observation stands for, so that a pause does not
+	// count.
 	heldBackGapMax = time.Second
 )
 

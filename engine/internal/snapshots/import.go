@@ -14,12 +14,14 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// An imported state is a snapshot that looks as if the log had been purged up to the index of the export:
+// An imported state is a snapshot that looks as if the log had been purged up to the index of the
+// export:
 //
 //	index 1                      the first membership, whose log ID has the cluster's fingerprint
 //	index of the export          the state, under the log ID from [origin.Import]
 //
-// Nodes of every version can start from it and receive it. It has the time of the export, and no sessions.
+// Nodes of every version can start from it and receive it. It has the time of the export, and no
+// sessions.
 
 // Imported describes the snapshot from which a node of a new cluster starts with an export. Equal
 // exports and memberships give equal descriptions. Errors are [codec.ErrCorrupt] for an export
@@ -65,8 +67,8 @@ func describeImport(from *snapshot.Reader, m codec.Membership, clock []byte, sta
 	if clock != nil {
 		m.Level = max(m.Level, InheritedLevel(&info.Base.Membership.Membership))
 	}
-	// Versions up to 0.9 import the same export at index 1. That is another log, so the index is part
-	// of the fingerprint.
+	// Versions up to 0.9 import the same export at index 1. That is another log, so the index is
+	// part of the fingerprint.
 	id := origin.Import(info.Base.ID.Index)
 	first := origin.FirstOfImport(&m, state+uint64(id.Index))
 	return snapshot.Meta{
@@ -92,7 +94,8 @@ func ClockAt(given codec.LogID, clock []byte) []byte {
 // cluster with this one. The time needs level 2, and level 3 is only for data on the old members.
 func InheritedLevel(old *codec.Membership) codec.Level { return min(old.Level, codec.Level2) }
 
-// WriteImport writes the state of an export as a snapshot. cfg is where the node keeps its snapshots.
+// WriteImport writes the state of an export as a snapshot. cfg is where the node keeps its
+// snapshots.
 func WriteImport(cfg snapshot.Config, meta snapshot.Meta, from io.Reader) error {
 	store, err := snapshot.Open(cfg)
 	if err != nil {
@@ -170,7 +173,8 @@ func (g *Group) isOtherImport(info *snapshot.Info) bool {
 }
 
 // setOtherImportsAside renames the files of such imports, which older versions could take for the
-// cluster's state. It waits for a leader's entry on disk, after which the node takes no other import.
+// cluster's state. It waits for a leader's entry on disk, after which the node takes no other
+// import.
 func (g *Group) setOtherImportsAside() {
 	if !g.mayHaveOtherImport || g.load.installing || origin.IsLeaderless(g.member.Status().Flushed) {
 		return

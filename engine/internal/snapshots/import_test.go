@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// TestSupersededImport: a node neither starts from nor sends an import once the log starts with another one.
+// TestSupersededImport: a node neither starts from nor sends an import once the log starts with
+// another one.
 func TestSupersededImport(t *testing.T) {
 	id := func(term codec.Term, node codec.NodeID, i codec.Index) codec.LogID {
 		return codec.LogID{Leader: codec.LeaderID{Term: term, Node: node}, Index: i}
@@ -25,8 +26,8 @@ func TestSupersededImport(t *testing.T) {
 	}
 }
 
-// TestOtherImportIsSuperseded: a node must not start from an import that it received and never installed,
-// or that it has replaced.
+// TestOtherImportIsSuperseded: a node must not start from an import that it received and never
+// installed, or that it has replaced.
 func TestOtherImportIsSuperseded(t *testing.T) {
 	t.Parallel()
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1})

@@ -15,8 +15,8 @@ import (
 // further writes, no snapshot would do that.
 const keptRecheck = 10 * time.Second
 
-// Entries are kept only if applying them took at most replayTransfers times as long as sending the state
-// would, or at most replayTimeMin. The factor allows for writing and loading the snapshot.
+// Entries are kept only if applying them took at most replayTransfers times as long as sending the
+// state would, or at most replayTimeMin. The factor allows for writing and loading the snapshot.
 const (
 	replayTransfers = 2
 	replayTimeMin   = 30 * time.Second
@@ -25,8 +25,9 @@ const (
 // keeping bounds the entries that a leader keeps for a member that lacks them, so that a reboot
 // needs no snapshot. The core decides for which members; see [consensus.Input].KeptFrom.
 //
-// The bound is the size of the state. Beyond it a snapshot is cheaper, and a transfer would need that
-// much disk space anyway. If Apply is slow, a snapshot is cheaper sooner; see [keeping.firstReplayed].
+// The bound is the size of the state. Beyond it a snapshot is cheaper, and a transfer would need
+// that much disk space anyway. If Apply is slow, a snapshot is cheaper sooner; see
+// [keeping.firstReplayed].
 //
 // Owner: the member's rounds.
 type keeping struct {
@@ -36,11 +37,13 @@ type keeping struct {
 	estimate int64
 	// spaceBytes is the most that the disk allowed at that time.
 	spaceBytes int64
-	// bytes is the size of the log before the newest snapshot while that is kept for a member, else 0.
+	// bytes is the size of the log before the newest snapshot while that is kept for a member,
+	// else 0.
 	bytes int64
 	// recheckAt is when to purge again, or [consensus.Never].
 	recheckAt consensus.Instant
-	// applyTimes counts microseconds in Apply, and applyTime is the applier's total that it includes.
+	// applyTimes counts microseconds in Apply, and applyTime is the applier's total that it
+	// includes.
 	applyTimes logTotals
 	applyTime  time.Duration
 }
@@ -80,8 +83,8 @@ func (k *keeping) measure(at codec.Index) (use diskUse) {
 func (k *keeping) noteMeasured(use diskUse) {
 	g := k.g
 	k.estimate = use.stateBytes
-	// The log notices a full disk only in its last hundred megabytes. A database on the same disk may
-	// need more at once, so the kept entries of all groups leave as much free as they take.
+	// The log notices a full disk only in its last hundred megabytes. A database on the same disk
+	// may need more at once, so the kept entries of all groups leave as much free as they take.
 	logBytes := g.sizes.total - g.sizes.upTo(g.member.Status().Purged.Index)
 	others := g.limits.keptBytes.Load() - k.bytes
 	k.spaceBytes = use.roomBytes/2 + (logBytes-others)/2
@@ -98,8 +101,8 @@ func (k *keeping) firstKept(s Shortage) codec.Index {
 	return max(g.sizes.behind(g.newest.Base.ID.Index, bytes)+1, k.firstReplayed(stateBytes))
 }
 
-// noteGiven is called with the last entry of each frame that the applier gets. It assigns the time of
-// slightly earlier frames to this one, which is exact enough.
+// noteGiven is called with the last entry of each frame that the applier gets. It assigns the time
+// of slightly earlier frames to this one, which is exact enough.
 func (k *keeping) noteGiven(last codec.Index) {
 	// A minute in microseconds fits a 32-bit int. Any excess is counted with the next frames.
 	spent := min(k.g.applier.ApplyTime()-k.applyTime, time.Minute).Truncate(time.Microsecond)
@@ -107,8 +110,8 @@ func (k *keeping) noteGiven(last codec.Index) {
 	k.applyTimes.add(last, int(spent.Microseconds()))
 }
 
-// firstReplayed returns the first entry from which a member would catch up sooner by the log than by a
-// snapshot, if its state machine is as fast as this node's.
+// firstReplayed returns the first entry from which a member would catch up sooner by the log than
+// by a snapshot, if its state machine is as fast as this node's.
 func (k *keeping) firstReplayed(stateBytes int64) codec.Index {
 	g := k.g
 	rate := shipment.RateLimited // processors and disks may not reach a higher setting

@@ -2,9 +2,10 @@ package snapshots
 
 import "github.com/millrace/millrace/pipeline"
 
-// CaptureLast is called before the applier is closed. A state machine on disk is not given its entries again at the next
-// start, so the answers that sessions have got since the newest snapshot would be lost. The returned function saves them in
-// a snapshot without a state. Call it once the applier and all jobs have ended.
+// CaptureLast is called before the applier is closed. A state machine on disk is not given its
+// entries again at the next start, so the answers that sessions have got since the newest snapshot
+// would be lost. The returned function saves them in a snapshot without a state. Call it once the
+// applier and all jobs have ended.
 func (g *Group) CaptureLast() (save func()) {
 	given := g.member.Given()
 	canCapture := g.onDisk && !g.stateless() && g.member.Failure() == nil

@@ -13,14 +13,16 @@ import (
 )
 
 const (
-	// HostSlots is how many groups of a host may write, restore, send or receive a snapshot at the same time. A few keep a
-	// disk busy. More would each take longer, and hold more captured states in memory.
+	// HostSlots is how many groups of a host may write, restore, send or receive a snapshot at the
+	// same time. A few keep a disk busy. More would each take longer, and hold more captured states
+	// in memory.
 	HostSlots = 4
 	// stallTimeout is how long a group that makes no progress still counts against that limit.
 	stallTimeout = 5 * time.Second
 )
 
-// Limits are what the groups of a host share when they write, restore, send and receive snapshots. Nil fields have no limit.
+// Limits are what the groups of a host share when they write, restore, send and receive snapshots.
+// Nil fields have no limit.
 type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
@@ -71,7 +73,8 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 	return l
 }
 
-// askForSlot reports whether the group got one. If not, it is in the queue, and a round follows soon.
+// askForSlot reports whether the group got one. If not, it is in the queue, and a round follows
+// soon.
 func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 	if *t == nil {
 		*t = of.Ask(g.env.Wake)
@@ -100,9 +103,10 @@ func (g *Group) writeThrottle() shipment.Throttle {
 	return shipment.Fixed(g.limits.writeRate)
 }
 
-// writesAtSendRate reports whether a configured rate of sending replaces the default limit on writing
-// a snapshot, because a peer waits for that. It only ever raises the limit: no other snapshot can be
-// taken meanwhile, and the state machine has to keep the captured state. Any goroutine may call it.
+// writesAtSendRate reports whether a configured rate of sending replaces the default limit on
+// writing a snapshot, because a peer waits for that. It only ever raises the limit: no other
+// snapshot can be taken meanwhile, and the state machine has to keep the captured state. Any
+// goroutine may call it.
 func (g *Group) writesAtSendRate(run *attempt) bool {
 	faster := g.cfg.SendRate < 0 || g.cfg.SendRate > shipment.RateLimited
 	if !faster || g.cfg.WriteRate != 0 {
@@ -125,7 +129,8 @@ func (g *Group) writeRate() int64 {
 	return int64(g.cfg.WriteRate)
 }
 
-// noteWritten lets old snapshots be freed as fast as a new one was written, by default. Otherwise they would pile up.
+// noteWritten lets old snapshots be freed as fast as a new one was written, by default. Otherwise
+// they would pile up.
 func (g *Group) noteWritten(bytes int64, took time.Duration) {
 	if g.cfg.WriteRate == 0 && bytes > int64(g.cfg.FreeStepBytes) && took > 0 {
 		g.limits.freeRate.SetLimit(rate.Limit(max(shipment.RateLimited, float64(bytes)/took.Seconds())))
@@ -184,8 +189,9 @@ func (g *Group) noteOutgrown() {
 	}
 }
 
-// dueBytes returns how much of a snapshot must be written by now, so that it is complete a little before the log has grown by its
-// usual size. The default rate does not delay those bytes: lifting the limit at the end would disturb the log much more.
+// dueBytes returns how much of a snapshot must be written by now, so that it is complete a little
+// before the log has grown by its usual size. The default rate does not delay those bytes: lifting
+// the limit at the end would disturb the log much more.
 func (g *Group) dueBytes(grown, usual int64) int64 {
 	share := 1.0 // the most that a snapshot of unknown size can need
 	if size := g.size(); size > 0 {

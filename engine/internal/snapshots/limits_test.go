@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// TestLogOutgrowsASnapshot: once the log has grown by more than its usual size, the snapshot is written without a limit, and the next one with
-// the usual one.
+// TestLogOutgrowsASnapshot: once the log has grown by more than its usual size, the snapshot is
+// written without a limit, and the next one with the usual one.
 func TestLogOutgrowsASnapshot(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
@@ -43,7 +43,8 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	check("the next one", false)
 }
 
-// TestDefaultWriterKeepsAheadOfTheLog: the rate holds a writer back only while it is ahead of its schedule.
+// TestDefaultWriterKeepsAheadOfTheLog: the rate holds a writer back only while it is ahead of its
+// schedule.
 func TestDefaultWriterKeepsAheadOfTheLog(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20

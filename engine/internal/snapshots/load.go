@@ -46,8 +46,9 @@ type restoreFrom struct {
 	release  func()
 }
 
-// queuedRestore is a restore in the applier's queue. Until it begins, a newer snapshot can take its place; otherwise a state
-// machine that hangs would pin one file after another. from is nil once it has begun.
+// queuedRestore is a restore in the applier's queue. Until it begins, a newer snapshot can take its
+// place; otherwise a state machine that hangs would pin one file after another. from is nil once it
+// has begun.
 type queuedRestore struct{ from atomic.Pointer[restoreFrom] }
 
 // replace gives the restore another snapshot, unless it has begun. It reports whether it did, and
@@ -65,7 +66,8 @@ func (q *queuedRestore) replace(by *restoreFrom) (*restoreFrom, bool) {
 	return old, replaced
 }
 
-// restore makes the applier replace its state by a snapshot's. The file is pinned until then; release unpins it.
+// restore makes the applier replace its state by a snapshot's. The file is pinned until then;
+// release unpins it.
 func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 	g := l.g
 	l.installing, g.held = true, 0
@@ -136,8 +138,8 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 	g.applier.RestoreChosen(choose, open, done)
 }
 
-// restoreReader is a state that the state machine reads. It counts the bytes, obeys the read limit, and stops when the node
-// closes.
+// restoreReader is a state that the state machine reads. It counts the bytes, obeys the read limit,
+// and stops when the node closes.
 type restoreReader struct {
 	io.ReadCloser
 	l      *loading

@@ -12,8 +12,8 @@ const (
 	sizesParts = 4096
 )
 
-// logTotals keeps sampled running totals of a quantity over the log's frames, such as their bytes or
-// their time in Apply. It estimates the total between two entries, which is enough for policies,
+// logTotals keeps sampled running totals of a quantity over the log's frames, such as their bytes
+// or their time in Apply. It estimates the total between two entries, which is enough for policies,
 // where a few frames don't matter.
 //
 // Owner: the member's rounds.

@@ -97,8 +97,8 @@ func TestLogTotalsAgreeWithTheFrames(t *testing.T) {
 	}
 }
 
-// TestSnapshotsAtDifferentTimes: the members of a group, and the groups of a host, reach their limits at different entries, at most a quarter
-// early.
+// TestSnapshotsAtDifferentTimes: the members of a group, and the groups of a host, reach their
+// limits at different entries, at most a quarter early.
 func TestSnapshotsAtDifferentTimes(t *testing.T) {
 	t.Parallel()
 	const limit = 10_000

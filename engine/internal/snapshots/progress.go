@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// Meters log the long steps of a start. The groups of a host share them. The zero value logs nothing.
+// Meters log the long steps of a start. The groups of a host share them. The zero value logs
+// nothing.
 type Meters struct {
 	Checking, Restoring, Replaying *progress.Meter
 	// Group names this group in the records. It is 0 on a lone node.
@@ -34,7 +35,8 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// replaying logs how far the state machine has come with the entries that the start found committed.
+// replaying logs how far the state machine has come with the entries that the start found
+// committed.
 //
 // Owner: the member's rounds.
 type replaying struct {
@@ -43,8 +45,8 @@ type replaying struct {
 	task *progress.Task
 }
 
-// measureReplay finds the committed entries after an index. It leaves out the rest of the log, which
-// waits for a leader rather than for the state machine, and may never be applied.
+// measureReplay finds the committed entries after an index. It leaves out the rest of the log,
+// which waits for a leader rather than for the state machine, and may never be applied.
 func (g *Group) measureReplay(log *codec.LogState, after codec.Index) {
 	status := g.member.Core().Status()
 	if g.cfg.Witness || status.WantsSnapshot {

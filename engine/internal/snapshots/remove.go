@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/internal/datadir"
 )
 
-// Remove durably deletes the snapshots of a group that was removed from the log, and their log digests.
-// Foreign files stay, and with them the group's folder. No [Group] may have the snapshots open.
-// The error wraps [ErrKept] if a file could not be deleted.
+// Remove durably deletes the snapshots of a group that was removed from the log, and their log
+// digests. Foreign files stay, and with them the group's folder. No [Group] may have the snapshots
+// open. The error wraps [ErrKept] if a file could not be deleted.
 func (c *Config) Remove() error {
 	dir := c.dir()
 	if dir == "" {

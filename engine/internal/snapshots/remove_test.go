@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestRemoveSparesOtherFiles: an operator has kept a copy and a folder among the snapshots of a group.
+// TestRemoveSparesOtherFiles: an operator has kept a copy and a folder among the snapshots of a
+// group.
 func TestRemoveSparesOtherFiles(t *testing.T) {
 	const snapshot = "00000000000000000009-00000000000000000001-00000000000000000002-0123456789abcdef.snapshot"
 	disk := vfs.NewMem()

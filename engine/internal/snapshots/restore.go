@@ -15,8 +15,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// BeginRestore registers a call that restores a state through the log until [Group.EndRestore], and returns the
-// leadership it is bound to. It is called in a round. Errors say why this node can't restore.
+// BeginRestore registers a call that restores a state through the log until [Group.EndRestore], and
+// returns the leadership it is bound to. It is called in a round. Errors say why this node can't
+// restore.
 func (g *Group) BeginRestore(token Token) (codec.LeaderID, error) {
 	switch {
 	case g.member.Status().Role != consensus.Leader:
@@ -30,8 +31,9 @@ func (g *Group) BeginRestore(token Token) (codec.LeaderID, error) {
 	return g.member.Status().Vote.Leader, nil
 }
 
-// TryRestore finds out whether the state machine can read the state that a call has proposed so far, before all nodes
-// have to, and reports to done. It is called in a round; see [pipeline.Applier.Try] for the cost.
+// TryRestore finds out whether the state machine can read the state that a call has proposed so
+// far, before all nodes have to, and reports to done. It is called in a round; see
+// [pipeline.Applier.Try] for the cost.
 func (g *Group) TryRestore(token Token, done func(error)) {
 	g.applier.Try(func() (io.ReadCloser, error) {
 		r, err := g.collector.openParts(token)
@@ -55,7 +57,8 @@ func (t *trialReader) Read(p []byte) (int, error) {
 	return t.ReadCloser.Read(p)
 }
 
-// openParts opens the parts collected so far, independently of the collector. It is called on the applier's goroutine.
+// openParts opens the parts collected so far, independently of the collector. It is called on the
+// applier's goroutine.
 func (c *collector) openParts(token Token) (io.ReadCloser, error) {
 	open := c.open.Load()
 	if open == nil || open.token != token {
@@ -78,8 +81,8 @@ type fileReader struct {
 
 func (r *fileReader) Close() error { return r.close() }
 
-// ownName is the file with the state machine's own state while it tries another one. The store deletes a leftover file
-// at startup.
+// ownName is the file with the state machine's own state while it tries another one. The store
+// deletes a leftover file at startup.
 const ownName = "own.TEMP"
 
 // keepOwn saves the state machine's own state, and returns a function that reads it back, once.
@@ -133,8 +136,8 @@ func (g *Group) restoreRound() {
 	g.dropping = err == nil
 }
 
-// collects reports whether a state is being collected at the last entry given to the state machine, so that no snapshot
-// can be taken.
+// collects reports whether a state is being collected at the last entry given to the state machine,
+// so that no snapshot can be taken.
 func (g *Group) collects() bool {
 	open := g.collector.open.Load()
 	if open == nil {

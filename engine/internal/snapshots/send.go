@@ -15,21 +15,23 @@ import (
 )
 
 const (
-	// shipRetryMin and shipRetryMax bound the time between a sender's requests for how much its peer holds.
+	// shipRetryMin and shipRetryMax bound the time between a sender's requests for how much its
+	// peer holds.
 	shipRetryMin, shipRetryMax = 50 * time.Millisecond, time.Second
-	// shipSilenceMax is how long a peer may be silent before its sender gives up. The core requests another one once
-	// the peer is heard again.
+	// shipSilenceMax is how long a peer may be silent before its sender gives up. The core requests
+	// another one once the peer is heard again.
 	shipSilenceMax = 30 * time.Second
 	// progressInterval is how often the progress of a sender is logged.
 	progressInterval = 10 * time.Second
 	// sendRetryMin and sendRetryMax bound the wait after a sender has failed.
 	sendRetryMin, sendRetryMax = 200 * time.Millisecond, 30 * time.Second
-	// installTimeouts is how many election timeouts a peer that holds the whole file may keep others waiting. One with
-	// files of an earlier cluster never installs it.
+	// installTimeouts is how many election timeouts a peer that holds the whole file may keep
+	// others waiting. One with files of an earlier cluster never installs it.
 	installTimeouts = 5
 )
 
-// sending sends snapshots to the peers that lack purged entries, at most [Config].SentMax at a time.
+// sending sends snapshots to the peers that lack purged entries, at most [Config].SentMax at a
+// time.
 //
 // Owner: the member's rounds.
 type sending struct {
@@ -140,7 +142,8 @@ func (ss *sending) round() {
 // [sending.startWaiting] then starts another.
 func (ss *sending) update(s *send, peer *consensus.PeerStatus, now consensus.Instant) {
 	g := ss.g
-	// A sender's chunks carry the vote with which it began, and a peer refuses chunks whose vote differs from its current one.
+	// A sender's chunks carry the vote with which it began, and a peer refuses chunks whose vote
+	// differs from its current one.
 	if s.sender != nil && s.sender.Vote() != g.member.Status().Vote {
 		s.stop()
 	}
@@ -157,7 +160,8 @@ func (ss *sending) isSending() bool {
 	return slices.ContainsFunc(ss.sends, func(s *send) bool { return s.sender != nil })
 }
 
-// awaitsWriter reports whether a peer gets the snapshot that is being written, or waits for its end.
+// awaitsWriter reports whether a peer gets the snapshot that is being written, or waits for its
+// end.
 func (ss *sending) awaitsWriter(s *send) bool {
 	if s.sender != nil {
 		return s.draft != nil && s.info.Size == 0
@@ -207,8 +211,8 @@ func (ss *sending) tellProgress(s *send) {
 	g.log.Info("sending snapshot", "peer", s.to.To, "snapshot", s.info.Base.ID, "bytes", p.Size, "held", p.Held)
 }
 
-// startWaiting starts senders for the peers that have waited longest. A peer that does not answer would only block
-// others.
+// startWaiting starts senders for the peers that have waited longest. A peer that does not answer
+// would only block others.
 func (ss *sending) startWaiting() {
 	g := ss.g
 	running := 0
@@ -371,7 +375,8 @@ func (ss *sending) failed(s *send, err error) {
 	g.member.Step(consensus.Input{Kind: consensus.InputSnapshotLost, Peer: to})
 }
 
-// suspect checks a snapshot that could not be read, or that a peer could not verify. If the local copy is damaged, another one is sent.
+// suspect checks a snapshot that could not be read, or that a peer could not verify. If the local
+// copy is damaged, another one is sent.
 func (ss *sending) suspect(info snapshot.Info) {
 	g := ss.g
 	g.env.Run(func() {

@@ -213,7 +213,8 @@ func (k *skipping) keepsBacklog() bool {
 	return entries <= g.cfg.Keep.Entries && k.bytes <= g.cfg.Keep.Bytes
 }
 
-// skipAhead asks for a snapshot of at least half of the backlog. The leader usually has one already.
+// skipAhead asks for a snapshot of at least half of the backlog. The leader usually has one
+// already.
 func (k *skipping) skipAhead() {
 	g := k.g
 	given := g.member.Given()
@@ -228,7 +229,8 @@ func (k *skipping) skipAhead() {
 	g.member.SkipTo(k.counted - (k.counted-given)/2)
 }
 
-// measureUpTo begins the log's sizes anew after a snapshot was installed. If the log has its entries, they can be purged now.
+// measureUpTo begins the log's sizes anew after a snapshot was installed. If the log has its
+// entries, they can be purged now.
 func (g *Group) measureUpTo(last codec.Index) {
 	core := g.member.Core()
 	g.sizes, g.keep.applyTimes = newLogTotals(), newLogTotals()

@@ -44,8 +44,8 @@ func (g *Group) deleteBefore(index codec.Index) bool {
 // GiveWay implements [space.Group].
 func (g *Group) GiveWay() bool { return g.hasFiles() && g.store.GiveWay() }
 
-// KeptUpTo returns the last entry that the log keeps although a snapshot contains it, 0 for none. It may be called from any
-// goroutine.
+// KeptUpTo returns the last entry that the log keeps although a snapshot contains it, 0 for none.
+// It may be called from any goroutine.
 func (g *Group) KeptUpTo() codec.Index {
 	if newest := g.startsFrom.Load(); newest > g.purged.Load() {
 		return codec.Index(newest)
@@ -53,8 +53,8 @@ func (g *Group) KeptUpTo() codec.Index {
 	return 0
 }
 
-// MakeRoom frees space for another snapshot like the newest one, and tells done whether there is enough. It is called in a round.
-// done must not block.
+// MakeRoom frees space for another snapshot like the newest one, and tells done whether there is
+// enough. It is called in a round. done must not block.
 func (g *Group) MakeRoom(done func(enough bool)) {
 	if !g.hasFiles() {
 		done(true)

@@ -23,8 +23,8 @@ type Closed struct {
 	WhileClosed func(id codec.GroupID, free func() bool) bool
 }
 
-// groups returns the open and the starting groups, and then a closed one for each folder that is not
-// an open group's.
+// groups returns the open and the starting groups, and then a closed one for each folder that is
+// not an open group's.
 func (o *Order) groups() []Group {
 	if o.Closed == nil || o.Snapshots.Dir == "" {
 		return slices.Concat(o.Groups, o.Starting)

@@ -9,9 +9,11 @@ import (
 	"github.com/millrace/millrace/internal/datadir"
 )
 
-// Order frees space for the log and the snapshots of a node or a host. Its fields don't change, and any goroutine may use it.
+// Order frees space for the log and the snapshots of a node or a host. Its fields don't change, and
+// any goroutine may use it.
 type Order struct {
-	// Log is the folder of the log's segments, and Snapshots the folder that holds one for each group.
+	// Log is the folder of the log's segments, and Snapshots the folder that holds one for each
+	// group.
 	Log, Snapshots Place
 	// Data is the data directory, which has the log's small files.
 	Data Place
@@ -28,12 +30,14 @@ type Order struct {
 	Starting []Group
 	// Closed describes all other groups. If it is nil, their files stay.
 	Closed *Closed
-	// PurgeKept purges all entries that snapshots contain, waits for their space, and reports whether there were any.
+	// PurgeKept purges all entries that snapshots contain, waits for their space, and reports
+	// whether there were any.
 	PurgeKept func() bool
 	Logger    *slog.Logger
 }
 
-// Group has the snapshots of one group. Each method that returns a bool frees some space and reports whether it did.
+// Group has the snapshots of one group. Each method that returns a bool frees some space and
+// reports whether it did.
 type Group interface {
 	// FreeDeleted frees the space of deleted snapshots at once.
 	FreeDeleted() bool
@@ -51,7 +55,8 @@ type Group interface {
 const smallFileBytes = 1 << 20
 
 // ForLog frees space after a write of the log has failed, and returns false if nothing is left. The
-// log also writes small files in the data directory, which may be on another volume than its segments.
+// log also writes small files in the data directory, which may be on another volume than its
+// segments.
 func (o *Order) ForLog() bool {
 	dataFull := o.Data.lacks(smallFileBytes) && !o.Data.sharesSpace(o.Log)
 	if !dataFull {
@@ -69,7 +74,8 @@ func (o *Order) ForOpen() bool {
 		(o.Log.lacks(o.LogWriteBytes) && o.freeAll(o.Log))
 }
 
-// ForSnapshot frees space for a snapshot, and returns false if nothing is left. It may wait for the log.
+// ForSnapshot frees space for a snapshot, and returns false if nothing is left. It may wait for the
+// log.
 func (o *Order) ForSnapshot() bool {
 	return o.freeUnneeded(o.Snapshots, o.groups()) || (o.Log.sharesSpace(o.Snapshots) && o.PurgeKept())
 }
@@ -86,7 +92,8 @@ func (o *Order) DeleteLogTemp() bool {
 	return slices.ContainsFunc(o.Log.files(datadir.IsLogTemp), func(path string) bool { return o.Log.FS.Remove(path) == nil })
 }
 
-// freeUnneeded takes the first step that frees something on a full volume without a write. groups have their snapshots there.
+// freeUnneeded takes the first step that frees something on a full volume without a write. groups
+// have their snapshots there.
 func (o *Order) freeUnneeded(full Place, groups []Group) bool {
 	return (o.Log.sharesSpace(full) && o.FreeSpares()) ||
 		slices.ContainsFunc(groups, Group.FreeDeleted) ||

@@ -23,8 +23,8 @@ func (p Place) FreeBytes() (free int64, known bool) {
 	if known {
 		return free, true
 	}
-	// Only the first snapshot creates the directory. One that exists may be a volume without a size,
-	// about which its parent says nothing.
+	// Only the first snapshot creates the directory. One that exists may be a volume without a
+	// size, about which its parent says nothing.
 	if _, err := p.FS.Stat(p.Dir); err == nil {
 		return 0, false
 	}

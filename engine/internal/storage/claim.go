@@ -23,8 +23,9 @@ import (
 
 var errOtherLog = errors.New("the snapshots were taken with another log")
 
-// checkClaim returns an error that wraps errOtherLog if another log has claimed [Config].SnapshotDir,
-// and has left a snapshot there that can't be this node's. Otherwise it takes the claim over.
+// checkClaim returns an error that wraps errOtherLog if another log has claimed
+// [Config].SnapshotDir, and has left a snapshot there that can't be this node's. Otherwise it takes
+// the claim over.
 func (c *Config) checkClaim(files repair.Node) (err error) {
 	if c.SnapshotDir == "" || !c.TakesSnapshots {
 		return nil
@@ -94,7 +95,8 @@ func (s *Storage) claimUnlessInDoubt() {
 	}
 }
 
-// hasOnlyImports reports whether all snapshots, if there are any, are imported states, which belong to no log yet.
+// hasOnlyImports reports whether all snapshots, if there are any, are imported states, which belong
+// to no log yet.
 func (c *Config) hasOnlyImports() bool {
 	data, err := c.files().Read()
 	if err != nil {
@@ -145,8 +147,8 @@ func (c *Config) newestSnapshots(groups []codec.GroupID) (bases []codec.LogBase,
 	return bases, nil
 }
 
-// foreignSnapshot returns nil if a snapshot's membership may include a node with this log, or if the
-// snapshot is that of an import.
+// foreignSnapshot returns nil if a snapshot's membership may include a node with this log, or if
+// the snapshot is that of an import.
 func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation) error {
 	member, isMember := base.Membership.Membership.Node(id)
 	switch {
@@ -161,9 +163,9 @@ func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation
 }
 
 // CheckSnapshot rejects a member with an empty log and a snapshot that was taken with another log,
-// under any node ID, as when a volume is not mounted. As the only voter it would lead at once, without
-// the acknowledged writes since the snapshot. Under a new ID it would take itself for removed. It could
-// also bring the state of an old cluster into a new one with the same name.
+// under any node ID, as when a volume is not mounted. As the only voter it would lead at once,
+// without the acknowledged writes since the snapshot. Under a new ID it would take itself for
+// removed. It could also bring the state of an old cluster into a new one with the same name.
 //
 // A node without a data directory is exempt: its log, such as one in memory, may be empty at every
 // start.

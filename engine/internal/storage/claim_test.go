@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
-// TestEmptyLogClaimsOnlyImports: an import of version 0.9 leaves a host with a snapshot, an empty log and no claim.
+// TestEmptyLogClaimsOnlyImports: an import of version 0.9 leaves a host with a snapshot, an empty
+// log and no claim.
 func TestEmptyLogClaimsOnlyImports(t *testing.T) {
 	t.Parallel()
 	members := codec.Membership{

@@ -9,8 +9,8 @@
 //	             Storage.Group, for each member; package node has the member's steps
 //
 // A node may repair itself if it has Join and no fixed ID (Config.AwaitLeaders is then set), keeps
-// no state on disk, and finds that its groups have leaders without it. Any other node with a damaged
-// log returns that error.
+// no state on disk, and finds that its groups have leaders without it. Any other node with a
+// damaged log returns that error.
 //
 // Whenever a step fails on a full disk, one thing is deleted and the step is repeated: spare files
 // and old snapshots make room for the repair's marker, and the data that was set aside makes room

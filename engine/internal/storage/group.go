@@ -67,7 +67,8 @@ func (g *Group) OpenLog(flushed func(seq uint64, err error)) (pipeline.GroupLog,
 // DeleteSnapshots durably deletes the group's snapshots, which must not be open.
 func (g *Group) DeleteSnapshots() error { return g.storage.deleteSnapshots(g.id) }
 
-// ConfigureSnapshots completes the configuration of the group's snapshots with their directory and its space.
+// ConfigureSnapshots completes the configuration of the group's snapshots with their directory and
+// its space.
 func (g *Group) ConfigureSnapshots(c *snapshots.Config) {
 	s := g.storage
 	c.FS, c.Dir = s.snapshotPlace.FS, s.snapshotPlace.Dir
@@ -95,7 +96,8 @@ func (g *Group) Register(m Member) {
 // endStart marks the member as started. It now decides which snapshots to delete on a full disk.
 func (g *Group) endStart() {
 	if registered, _ := g.storage.member(g.id); registered != nil {
-		// Other goroutines read the registered member without the lock, so it is replaced, not changed.
+		// Other goroutines read the registered member without the lock, so it is replaced, not
+		// changed.
 		started := *registered
 		started.starting = false
 		g.storage.setMember(g.id, &started)

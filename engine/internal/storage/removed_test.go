@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Files of a removed group that can't be deleted don't stop the host, but keep that group from opening again.
+// Files of a removed group that can't be deleted don't stop the host, but keep that group from
+// opening again.
 func TestRemovedGroupWithHeldFiles(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewFault(vfs.NewMem())
@@ -33,7 +34,8 @@ func TestRemovedGroupWithHeldFiles(t *testing.T) {
 	}
 }
 
-// A removal that leaves files says so, and deletes them later, unless the group has returned by then.
+// A removal that leaves files says so, and deletes them later, unless the group has returned by
+// then.
 func TestRemovalReportsHeldFilesAndGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -11,10 +11,11 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// A node whose log is damaged or lost can't go on under its ID. If it has found its cluster by itself,
-// it can do so again: it sets its data aside, and joins under a new ID. Before that, each of its groups
-// must show that it goes on without this node, whose disk may still be of use. This file decides that,
-// and package repair moves the files. Damaged snapshots need no repair, since the leader sends another.
+// A node whose log is damaged or lost can't go on under its ID. If it has found its cluster by
+// itself, it can do so again: it sets its data aside, and joins under a new ID. Before that, each
+// of its groups must show that it goes on without this node, whose disk may still be of use. This
+// file decides that, and package repair moves the files. Damaged snapshots need no repair, since
+// the leader sends another.
 
 // Repair is a repair that was finished at this start.
 type Repair struct {
@@ -44,8 +45,8 @@ func lostLog(files repair.Node) error {
 		"and the rest of the node's data if it is permanently lost: %w", files.Dir, orphan, wal.ErrNoLog)
 }
 
-// repair locks the directories and repairs them. damage is nil if the log was not opened. The result
-// is nil if another process has done the work meanwhile.
+// repair locks the directories and repairs them. damage is nil if the log was not opened. The
+// result is nil if another process has done the work meanwhile.
 func (c *Config) repair(files repair.Node, damage error) (_ *Repair, err error) {
 	unlock, err := files.Lock()
 	if err != nil {

@@ -30,13 +30,15 @@ var (
 const (
 	// batchSpace is the space that a batch of the log may need, besides that of a new segment.
 	batchSpace = 8 << 20
-	// nearlyFullBatches is one more than the batches that the log wants room for before it asks for help.
+	// nearlyFullBatches is one more than the batches that the log wants room for before it asks for
+	// help.
 	nearlyFullBatches = 4
 	// A group that frees space in the log keeps some entries behind its snapshot, so that a peer
-	// that is slightly behind needs no snapshot. On a host it keeps 1/keptOfFile of a segment. If the log is
-	// too large, all groups share 1/keptOfLog of its limit or of the free space instead.
+	// that is slightly behind needs no snapshot. On a host it keeps 1/keptOfFile of a segment. If
+	// the log is too large, all groups share 1/keptOfLog of its limit or of the free space instead.
 	keptOfFile, keptOfLog = 64, 4
-	// keptMin is the least that a host's group keeps if the log is too large or its disk nearly full.
+	// keptMin is the least that a host's group keeps if the log is too large or its disk nearly
+	// full.
 	keptMin = 64 << 10
 	// purgeWait bounds how long a snapshot waits for the space of purged entries. A log that takes
 	// longer is stuck itself.
@@ -124,8 +126,8 @@ type forSnapshot struct{ storage *Storage }
 // FreeSpares is called by the store of snapshots.
 func (f forSnapshot) FreeSpares() bool { return f.storage.order().ForSnapshot() }
 
-// offerSpace lets the log ask for space. The log asks for files to be deleted when a write has failed. It asks for
-// purges before the disk is full, since a purge must itself be written.
+// offerSpace lets the log ask for space. The log asks for files to be deleted when a write has
+// failed. It asks for purges before the disk is full, since a purge must itself be written.
 func (s *Storage) offerSpace() {
 	if log, ok := s.log.(optional.DiskSharer); ok {
 		log.OnFullDisk(func() bool { return s.order().ForLog() })

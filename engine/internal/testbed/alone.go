@@ -36,7 +36,8 @@ func OpenAlone(t *testing.T, sm engine.StateMachine, adjust func(*engine.Config)
 	return r
 }
 
-// AwaitLoopsEnd waits until a closing node's loop has ended, which may still wait for the state machine.
+// AwaitLoopsEnd waits until a closing node's loop has ended, which may still wait for the state
+// machine.
 func AwaitLoopsEnd(t *testing.T, r *engine.Raft) {
 	t.Helper()
 	Until(t, "the loop to end", func() bool {

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Cables connect the nodes of a cluster with their transports, of any kind: each direction can be cut, and messages are counted.
+// Cables connect the nodes of a cluster with their transports, of any kind: each direction can be
+// cut, and messages are counted.
 type Cables struct {
 	Mu      sync.Mutex
 	Cut     map[[2]codec.NodeID]bool
@@ -55,7 +56,8 @@ func (c *Cables) Heal() {
 	clear(c.Cut)
 }
 
-// Delay keeps the packets of one append stream on their way until deliver is called. The stream must be idle then.
+// Delay keeps the packets of one append stream on their way until deliver is called. The stream
+// must be idle then.
 func (c *Cables) Delay(from, to codec.NodeID) (deliver func()) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
@@ -84,7 +86,8 @@ func (p *plug) delays(packet codec.Packet) bool {
 	return delays
 }
 
-// Count returns how many messages of a kind a node has sent, delivered or not, and a channel that is closed at the next one.
+// Count returns how many messages of a kind a node has sent, delivered or not, and a channel that
+// is closed at the next one.
 func (c *Cables) Count(from codec.NodeID, kind codec.MessageKind) (int, <-chan struct{}) {
 	c.Mu.Lock()
 	defer c.Mu.Unlock()

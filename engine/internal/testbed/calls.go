@@ -83,7 +83,8 @@ func (c *Cluster) Retry(state engine.SessionState, serial uint64, data string) e
 	}
 }
 
-// ProposeOnce proposes at the current leader until it succeeds, so that the entry is in the state once.
+// ProposeOnce proposes at the current leader until it succeeds, so that the entry is in the state
+// once.
 func (c *Cluster) ProposeOnce(data string) {
 	c.T.Helper()
 	c.Retry(engine.SessionState{ID: c.OpenSession(), Next: 2, Open: []uint64{1}}, 1, data)

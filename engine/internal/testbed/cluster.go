@@ -47,21 +47,26 @@ type Options struct {
 	// SyncTime and DiskRate are those of each node's modeled disk; see [site.Spec].
 	SyncTime time.Duration
 	DiskRate float64
-	// RealDisk replaces the modeled disks, whose files are real but never synced. Benchmarks imply it.
+	// RealDisk replaces the modeled disks, whose files are real but never synced. Benchmarks imply
+	// it.
 	RealDisk bool
-	// Machine makes the state machine of a node each time it is opened, and the register in it; nil: a register.
+	// Machine makes the state machine of a node each time it is opened, and the register in it;
+	// nil: a register.
 	Machine func(codec.NodeID) (engine.StateMachine, *Register)
-	// First says what the first membership is, of all nodes; nil: all are voters. Its first voter is initialized.
+	// First says what the first membership is, of all nodes; nil: all are voters. Its first voter
+	// is initialized.
 	First func(nodes []codec.Node) codec.Membership
 }
 
-// ShortTimeouts sets timeouts that a busy machine rarely exceeds, and that a test can still wait for. The first election doesn't wait.
+// ShortTimeouts sets timeouts that a busy machine rarely exceeds, and that a test can still wait
+// for. The first election doesn't wait.
 func ShortTimeouts(cfg *engine.Config) {
 	cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = time.Second, 2*time.Second
 }
 
-// LongTimeouts sets timeouts that even a starved machine doesn't exceed, so that the leader changes only when the test makes it. It
-// is for tests that need the same leader throughout, or time for a transfer.
+// LongTimeouts sets timeouts that even a starved machine doesn't exceed, so that the leader changes
+// only when the test makes it. It is for tests that need the same leader throughout, or time for a
+// transfer.
 func LongTimeouts(cfg *engine.Config) {
 	cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 5*time.Second, 10*time.Second
 }
@@ -96,9 +101,9 @@ func Start(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-// Elect makes a node stand for election until there is a leader, so that the first election needs no timeout. An attempt may
-// fail while the nodes don't know each other yet, and each one gets more time, since the next one ends it, also if a disk is
-// slow to store the vote.
+// Elect makes a node stand for election until there is a leader, so that the first election needs
+// no timeout. An attempt may fail while the nodes don't know each other yet, and each one gets more
+// time, since the next one ends it, also if a disk is slow to store the vote.
 func (c *Cluster) Elect(id codec.NodeID) {
 	c.T.Helper()
 	wait := 50 * time.Millisecond
@@ -305,7 +310,8 @@ func (c *Cluster) Propose(data string) engine.Result {
 	}
 }
 
-// Agree waits until every node except witnesses has applied n entries, and checks that they are the same.
+// Agree waits until every node except witnesses has applied n entries, and checks that they are the
+// same.
 func (c *Cluster) Agree(n int) {
 	c.T.Helper()
 	hashes := map[uint32]bool{}
@@ -364,7 +370,8 @@ func (c *Cluster) Change(changes ...engine.Change) codec.LogID {
 		if err == nil {
 			return id
 		}
-		// A leader that leaves refuses the change too, and one may lose its leadership between two steps.
+		// A leader that leaves refuses the change too, and one may lose its leadership between two
+		// steps.
 		if !lostLeader(err) && !errors.Is(err, engine.ErrChangeInProgress) {
 			c.T.Fatalf("changing the membership: %v", err)
 		}
@@ -376,8 +383,9 @@ func lostLeader(err error) bool {
 	return engine.ClassOf(err) == engine.ClassLeader || errors.As(err, new(*engine.NotLeaderError))
 }
 
-// Succeed makes one of some nodes the leader without waiting for a timeout, after their leader was lost or they were cut off from it. The others
-// follow it then: on a slow machine, one of an earlier attempt could otherwise still be elected after it.
+// Succeed makes one of some nodes the leader without waiting for a timeout, after their leader was
+// lost or they were cut off from it. The others follow it then: on a slow machine, one of an
+// earlier attempt could otherwise still be elected after it.
 func (c *Cluster) Succeed(ids []codec.NodeID) *engine.Raft {
 	c.T.Helper()
 	deadline := time.Now().Add(20 * time.Second)

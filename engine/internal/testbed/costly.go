@@ -35,7 +35,8 @@ func CostlyMachines(o Options) (Options, map[codec.NodeID]*Costly) {
 // Cost sets the time that each entry takes from now on.
 func (c *Costly) Cost(each time.Duration) { c.cost.SetEntryTime(each) }
 
-// CallCost sets the time that each call of Apply takes from now on, in addition to that of its entries.
+// CallCost sets the time that each call of Apply takes from now on, in addition to that of its
+// entries.
 func (c *Costly) CallCost(d time.Duration) { c.cost.SetCallTime(d) }
 
 // Pause makes the next call of Apply take longer.

@@ -89,7 +89,8 @@ func StallingLogs(o Options) (Options, map[codec.NodeID]*StallingLog) {
 	return o, logs
 }
 
-// OnSlowDisks gives every node a disk that writes 3 MiB a second, and nothing but the log's entries.
+// OnSlowDisks gives every node a disk that writes 3 MiB a second, and nothing but the log's
+// entries.
 func OnSlowDisks(o Options) Options {
 	o.DiskRate = 3 << 20
 	o.Adjust = NoSpares

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/internal/leaks"
 )
 
-// Main runs the tests of a package, many at a time, and fails if they leave goroutines behind. Call it from TestMain.
+// Main runs the tests of a package, many at a time, and fails if they leave goroutines behind. Call
+// it from TestMain.
 func Main(m *testing.M) {
 	// gnet's import starts a worker pool of the process, which it never ends. Releasing the pool
 	// would break programs that use gnet themselves, so engine/doc.go shows these options.

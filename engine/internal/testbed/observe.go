@@ -61,7 +61,8 @@ func (l *LogLines) Count(what string) int {
 	return strings.Count(l.Text.String(), what)
 }
 
-// Line returns the only line that has all of these words, and fails the test unless there is exactly one.
+// Line returns the only line that has all of these words, and fails the test unless there is
+// exactly one.
 func (l *LogLines) Line(t *testing.T, words ...string) string {
 	t.Helper()
 	l.Mu.Lock()

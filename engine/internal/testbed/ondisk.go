@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// DiskRegister is a register that stores its entries itself, with the log ID of the last one. Synced entries survive the node.
-// It answers like register.
+// DiskRegister is a register that stores its entries itself, with the log ID of the last one.
+// Synced entries survive the node. It answers like register.
 type DiskRegister struct {
 	Register
 	Disk *RegisterDisk

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Register is a state machine that stores every entry with its index, and answers with the number of entries.
+// Register is a state machine that stores every entry with its index, and answers with the number
+// of entries.
 type Register struct {
 	Mu      sync.Mutex
 	Changed chan struct{} // closed at the next Apply

@@ -16,8 +16,8 @@ import (
 // virtual time from passing.
 var Nearby = site.Spec{RoundTrip: time.Millisecond}
 
-// Place puts one start of a node or a host on a machine's disk. In virtual time, which a real socket
-// would stop, it also puts it on the machine's link.
+// Place puts one start of a node or a host on a machine's disk. In virtual time, which a real
+// socket would stop, it also puts it on the machine's link.
 func Place(m *site.Machine, cfg engine.Config) engine.Config {
 	if isTimeVirtual() && cfg.Listen != "" {
 		cfg = m.Plug(cfg)
@@ -67,7 +67,8 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 		return cfg
 	}
 	var files vfs.FS = datedFiles{disk.FS()}
-	// With SnapshotFS, the engine would no longer check that Dir, SnapshotDir and exports lie apart.
+	// With SnapshotFS, the engine would no longer check that Dir, SnapshotDir and exports lie
+	// apart.
 	if cfg.Dir == "" && cfg.SnapshotDir != "" && cfg.SnapshotFS == nil {
 		cfg.SnapshotFS = files
 	}
@@ -78,8 +79,8 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 // AdmitAll lifts a node's admission windows.
 func AdmitAll(cfg *engine.Config) { cfg.NoAdaptiveAdmission = true }
 
-// KeepOnlyForMembers keeps entries for members as if Keep were unset, and no others. With the default,
-// a test would have to write hundreds of megabytes to see a difference.
+// KeepOnlyForMembers keeps entries for members as if Keep were unset, and no others. With the
+// default, a test would have to write hundreds of megabytes to see a difference.
 func KeepOnlyForMembers(cfg *engine.Config) {
 	cfg.Keep = engine.LogKeep{Entries: -1}
 	setHidden(cfg, "keepsForMembers", true)

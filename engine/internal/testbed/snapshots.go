@@ -37,8 +37,8 @@ func Still(cfg *engine.Config) {
 	LongTimeouts(cfg)
 }
 
-// Snapshot makes a node take a snapshot and purge its log. It first waits until committed entries are durable here, too, since
-// only those are purged.
+// Snapshot makes a node take a snapshot and purge its log. It first waits until committed entries
+// are durable here, too, since only those are purged.
 func (c *Cluster) Snapshot(id codec.NodeID) codec.LogID {
 	c.T.Helper()
 	if _, err := c.Nodes[id].Wait(c.T.Context(), engine.FlushedAtLeast(c.Nodes[id].Metrics().Last.Index)); err != nil {
@@ -77,7 +77,8 @@ func (c *Cluster) Purge(ids ...codec.NodeID) (at codec.LogID) {
 	return at
 }
 
-// LeaveBehind closes a follower, proposes n entries of a thousand bytes, and makes the leader purge them: the follower will need a snapshot.
+// LeaveBehind closes a follower, proposes n entries of a thousand bytes, and makes the leader purge
+// them: the follower will need a snapshot.
 func (c *Cluster) LeaveBehind(n int) (leader, away codec.NodeID) {
 	c.T.Helper()
 	leader = c.Leader().NodeID()

@@ -17,8 +17,8 @@ func RunVirtually(t *testing.T, name string, test func(t *testing.T)) {
 	t.Run(name, func(t *testing.T) { Virtually(t, test) })
 }
 
-// Virtually runs a test beside others in virtual time, where no timeout ends because the machine is busy.
-// It can't use real sockets.
+// Virtually runs a test beside others in virtual time, where no timeout ends because the machine is
+// busy. It can't use real sockets.
 func Virtually(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	t.Parallel()

@@ -8,7 +8,8 @@ type Copy[T any] struct {
 	newer chan struct{} // closed once a later copy is in the hub
 }
 
-// Hub has the newest copy. Its owner, the goroutine that can read the value, calls Publish and Now; any other may call the rest.
+// Hub has the newest copy. Its owner, the goroutine that can read the value, calls Publish and Now;
+// any other may call the rest.
 type Hub[T any] struct {
 	newest  atomic.Pointer[Copy[T]]
 	waiting atomic.Int32 // calls of Newer
@@ -22,7 +23,8 @@ func NewHub[T any]() *Hub[T] {
 	return h
 }
 
-// Publish is called whenever the value may have changed. If a call waits, it makes a copy for all that do.
+// Publish is called whenever the value may have changed. If a call waits, it makes a copy for all
+// that do.
 func (h *Hub[T]) Publish(read func() T) {
 	if !h.behind.Load() {
 		h.behind.Store(true)
@@ -38,8 +40,8 @@ func (h *Hub[T]) Publish(read func() T) {
 // Now returns a copy for one call. The next one that is published is newer.
 func (h *Hub[T]) Now(value T) *Copy[T] { return &Copy[T]{value, h.newest.Load().newer} }
 
-// Newer waits for a copy that is newer than c, and returns the newest, or nil if one of the channels was closed before. It calls ask if the
-// owner must call Publish for that.
+// Newer waits for a copy that is newer than c, and returns the newest, or nil if one of the
+// channels was closed before. It calls ask if the owner must call Publish for that.
 func (h *Hub[T]) Newer(c *Copy[T], ask func(), ended, over <-chan struct{}) *Copy[T] {
 	h.waiting.Add(1)
 	defer h.waiting.Add(-1)

@@ -12,7 +12,8 @@ func TestNoCopiesForNobody(t *testing.T) {
 	h.Publish(func() int { t.Error("it was read"); return 0 })
 }
 
-// TestCallAsksForWhatItMissed: what changed before a call began to wait would otherwise be reported only with the next change.
+// TestCallAsksForWhatItMissed: what changed before a call began to wait would otherwise be reported
+// only with the next change.
 func TestCallAsksForWhatItMissed(t *testing.T) {
 	t.Parallel()
 	h := NewHub[int]()

@@ -107,7 +107,8 @@ func (c *choices) offerAt(i int) {
 	offer := func(possible bool, kind stepKind) { c.offer(possible, kind, i, 0, 0) }
 	offer(leads && !n.blocked, stepWrite)
 	offer(n.log != 0 && r.readNeeds[i] == 0, stepRead)
-	// With leases it matters who has heard the leader after the timeout, so that is a step of its own.
+	// With leases it matters who has heard the leader after the timeout, so that is a step of its
+	// own.
 	offer(n.log != 0 && !leads && !r.cluster.leases, stepElect)
 	offer(n.log != 0 && !leads && r.cluster.leases, stepCampaign)
 	offer(n.hearsLeader && !leads && r.cluster.leases, stepForget)

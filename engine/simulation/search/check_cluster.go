@@ -97,7 +97,8 @@ func (r *run) checkCommit(i int, entries logID, m *codec.Membership) {
 		r.violate("node %d commits %v in place of the committed entry %v",
 			idOf(i), r.logs.items[entries][shared].id, r.logs.items[r.committed][shared].id)
 	}
-	// Outside the promise, a second leader may have replaced the entries since they were acknowledged.
+	// Outside the promise, a second leader may have replaced the entries since they were
+	// acknowledged.
 	if r.excusedFrom == 0 && !quorums.Writes(m, r.everHad(func(d *disk) bool { return r.logs.extends(d.log, entries) })) {
 		r.violate("node %d commits %v, which is not on the disks of a write quorum", idOf(i), last)
 	}

@@ -31,7 +31,8 @@ func (n *node) checkClaim(m *codec.Message) {
 	}
 }
 
-// checkStep checks a step of the core. before and logBefore are the node's status and log before it.
+// checkStep checks a step of the core. before and logBefore are the node's status and log before
+// it.
 func (n *node) checkStep(in *consensus.Input, out *consensus.Output, before *consensus.Status, logBefore logID) {
 	now, logs := n.member.Status(), n.storage.logs
 	newest := logs.membership(n.storage.written.log)

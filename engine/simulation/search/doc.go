@@ -22,15 +22,15 @@
 //	go test ./engine/simulation/search -run Replay -v -scenario restore -steps 'elect1 talk13 restore1' -packets
 //	go test ./engine/simulation/search -timeout 0 -run PlantedAreFound -v -planted all
 //
-// The fourth command takes three to five hours of processor time; -scenario also takes a list of names. A
-// fault prints its trace and the command that replays it. A replay takes any steps, whatever the
-// bounds. steps.go lists them.
+// The fourth command takes three to five hours of processor time; -scenario also takes a list of
+// names. A fault prints its trace and the command that replays it. A replay takes any steps,
+// whatever the bounds. steps.go lists them.
 //
 // # Steps and bounds
 //
 // Most steps are coarse: two nodes exchange all that they have to say, and a disk completes its
-// writes at once. Every order of such steps is tried. A scenario's bounds allow a few finer ones: an
-// exchange that pauses (splits), a lane or packet that arrives alone (packets), and a disk that
+// writes at once. Every order of such steps is tried. A scenario's bounds allow a few finer ones:
+// an exchange that pauses (splits), a lane or packet that arrives alone (packets), and a disk that
 // completes its writes one by one (stalls). Snapshots always arrive in a step of their own. A node
 // that is down or cut off needs no step, since it is one to which nobody talks.
 //
@@ -41,10 +41,10 @@
 //
 // # Merging
 //
-// States of a node are merged if their fingerprints are equal. These leave out statistics, and unless
-// the scenario has reads, they take from a time only whether it has passed. So merging may hide runs,
-// and a complete search is no proof. It raises no false alarm, because a fault is reported only if
-// it also shows in a replay that merges nothing.
+// States of a node are merged if their fingerprints are equal. These leave out statistics, and
+// unless the scenario has reads, they take from a time only whether it has passed. So merging may
+// hide runs, and a complete search is no proof. It raises no false alarm, because a fault is
+// reported only if it also shows in a replay that merges nothing.
 //
 // # Checks
 //
@@ -53,7 +53,8 @@
 //   - Entries that a leader commits are on the disks of a write quorum, and are never replaced.
 //     Other nodes commit only what some leader has. Equal log IDs mean equal logs.
 //   - A node with only an import may replace it, but never continues it with another's entries.
-//   - Messages claim only votes and entries that are durable. Only entries in a snapshot are purged.
+//   - Messages claim only votes and entries that are durable. Only entries in a snapshot are
+//     purged.
 //   - Memberships follow the rules of engine/consensus/change.go, and a witness never campaigns.
 //   - A read sees every entry that was committed before it began.
 //   - No node stops or panics, and none is told that it was rolled back unless it was.

@@ -196,7 +196,8 @@ func (h *hasher) addStruct(v reflect.Value) {
 	}
 }
 
-// addRing adds a queue of package consensus: a buffer, the position of the first element, and a length.
+// addRing adds a queue of package consensus: a buffer, the position of the first element, and a
+// length.
 func (h *hasher) addRing(v reflect.Value) {
 	buffer, head, length := v.Field(0), int(v.Field(1).Int()), int(v.Field(2).Int())
 	h.add(uint64(length))

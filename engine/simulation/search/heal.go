@@ -18,7 +18,8 @@ const (
 	healRoundsMax = 100
 	// restRoundsMax is after how many idle rounds a cluster must have stopped writing.
 	restRoundsMax = 12
-	// healValue is written by a healing. It does not depend on the run, so that healings share states.
+	// healValue is written by a healing. It does not depend on the run, so that healings share
+	// states.
 	healValue = 255
 )
 
@@ -170,7 +171,8 @@ func (r *run) unhealed(writes *[nodesMax]codec.LogID) string {
 	return "no leader commits a new entry"
 }
 
-// passRound lets time pass. The nodes take turns to campaign, as their random timeouts would make them.
+// passRound lets time pass. The nodes take turns to campaign, as their random timeouts would make
+// them.
 func (r *run) passRound(round int) {
 	candidate, hasLeader := round%r.size(), false
 	for i := range r.size() {
@@ -223,7 +225,8 @@ func (r *run) comesToRest() bool {
 		}
 		quiet++
 		for i := range r.size() {
-			// Only records count. Without pre-votes, a node that stays apart stores a vote for each campaign.
+			// Only records count. Without pre-votes, a node that stays apart stores a vote for each
+			// campaign.
 			if r.disks.values[r.states[before[i]].disk].records != r.diskOf(i).records {
 				quiet = 0
 			}

@@ -6,8 +6,8 @@ import (
 )
 
 // The searched group may be a later one of hosts that have run other groups for long. Those are not
-// run. Two steps stand for what they do: they tell a host that it was rolled back, and they ask a peer for
-// its highest group. A host that was replaced is one that nobody asks.
+// run. Two steps stand for what they do: they tell a host that it was rolled back, and they ask a
+// peer for its highest group. A host that was replaced is one that nobody asks.
 
 // askHighestGroup lets host i ask host j in another group. A host that has stored nothing in the
 // searched group answers as if it had not opened it yet. If it is asked in this group, it has.
@@ -33,8 +33,8 @@ func (r *run) initialize(i int) {
 	r.give(i, input{kind: inputInitialize})
 }
 
-// emptyCopyWaits reports whether a node that was restored to an empty log waits for a leader to name
-// the voters, in a group in which it had voted before.
+// emptyCopyWaits reports whether a node that was restored to an empty log waits for a leader to
+// name the voters, in a group in which it had voted before.
 func (r *run) emptyCopyWaits() bool {
 	voted := r.everHad(func(d *disk) bool { return !d.vote.IsZero() })
 	for i := range r.size() {

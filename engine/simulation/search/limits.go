@@ -5,7 +5,8 @@ import (
 	"github.com/millrace/millrace/engine/simulation/internal/quorums"
 )
 
-// limit is a reason, named in docs/data.md, why a cluster with restored disks or imports needs an operator.
+// limit is a reason, named in docs/data.md, why a cluster with restored disks or imports needs an
+// operator.
 type limit uint8
 
 const (
@@ -84,8 +85,8 @@ func (r *run) waitsForLostEntry(i int) bool {
 	return peerHad
 }
 
-// waitsForDivergedLog reports whether a node's floor is in a log that it can't take. The logs differ
-// only after its committed entries, so it can't tell which of them the cluster has given up.
+// waitsForDivergedLog reports whether a node's floor is in a log that it can't take. The logs
+// differ only after its committed entries, so it can't tell which of them the cluster has given up.
 func (r *run) waitsForDivergedLog(i int) bool {
 	n := r.node(i)
 	for j := range r.size() {
@@ -106,7 +107,8 @@ func later(a, b codec.LogID) codec.LogID {
 }
 
 // canFollow reports whether node i can take the log of another. It can't if a log ID stands for
-// different entries in the two, or if it would have to give up entries that it knows to be committed.
+// different entries in the two, or if it would have to give up entries that it knows to be
+// committed.
 func (r *run) canFollow(i, leader int) bool {
 	ours, theirs := r.node(i), r.node(leader)
 	return r.logs.reusedID(ours.log, theirs.log).IsZero() && r.logs.shared(ours.log, theirs.log) >= ours.commit

@@ -16,7 +16,8 @@ import (
 type packet struct {
 	codec.Packet
 	lane codec.Lane
-	// senderCommit is the sender's commit index. A queue keeps it only if the packet answers a greeting.
+	// senderCommit is the sender's commit index. A queue keeps it only if the packet answers a
+	// greeting.
 	senderCommit codec.Index
 }
 
@@ -107,7 +108,8 @@ func (n *network) canonical(p packet) *packet {
 	}
 	if !n.keepsStamps && !control.Is(m) {
 		m.Stamp = withoutTime(m.Stamp)
-		// No proposals are forwarded, so this only numbers a node's requests to learn whether it was removed.
+		// No proposals are forwarded, so this only numbers a node's requests to learn whether it
+		// was removed.
 		if m.Kind == codec.MessageForward || m.Kind == codec.MessageForwardReply {
 			m.Stream = 0
 		}

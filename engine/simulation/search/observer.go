@@ -45,8 +45,8 @@ type observer struct {
 	// status and log are those before the step that is being observed.
 	status consensus.Status
 	log    logID
-	// floors are the newest that the core was given: that of a node that was rolled back, and an entry that
-	// a peer has committed.
+	// floors are the newest that the core was given: that of a node that was rolled back, and an
+	// entry that a peer has committed.
 	floors [2]codec.LogID
 	// answered has the nodes that have answered a request for a vote in this life.
 	answered [nodesMax]bool

@@ -6,9 +6,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// The promise of docs/data.md: a committed entry is never replaced if a voter still has it, and each
-// restored node was told of its loss before it first voted or acknowledged. A node counts as told of
-// an entry, too, once a peer that knew it to be committed has answered its greeting.
+// The promise of docs/data.md: a committed entry is never replaced if a voter still has it, and
+// each restored node was told of its loss before it first voted or acknowledged. A node counts as
+// told of an entry, too, once a peer that knew it to be committed has answered its greeting.
 //
 // A run that leaves the promise is searched further. Only the entries from some index on lose their
 // protection, and that index is as high as the reason allows.

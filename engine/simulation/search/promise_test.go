@@ -2,7 +2,8 @@ package search
 
 import "testing"
 
-// TestExcusesAreNarrow checks from which index on a run is excused. The cluster forms with three entries.
+// TestExcusesAreNarrow checks from which index on a run is excused. The cluster forms with three
+// entries.
 func TestExcusesAreNarrow(t *testing.T) {
 	for _, c := range []struct {
 		name, steps string

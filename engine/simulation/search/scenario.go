@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Scenario is a cluster, the steps that lead to its first state, and the bounds of the search from there.
+// Scenario is a cluster, the steps that lead to its first state, and the bounds of the search from
+// there.
 type Scenario struct {
 	Name string
 	// Effort is the smallest set of scenarios that has this one.
@@ -43,7 +44,8 @@ type cluster struct {
 	changes []members
 	// beginnings has one for each node, or none. With them, the search starts before any election.
 	beginnings []beginning
-	// hosts is set if the nodes are hosts, on which nobody has initialized the group yet; see hosts.go.
+	// hosts is set if the nodes are hosts, on which nobody has initialized the group yet; see
+	// hosts.go.
 	hosts bool
 	// witness is 0 for none.
 	witness codec.NodeID

@@ -23,17 +23,20 @@ var (
 		{voters: "12", learners: "3"}, {voters: "123"},
 	}}
 	growingByWitness = cluster{first: growing.first, changes: growing.changes, witness: 3}
-	// moving replaces all voters, so that the halves of the joint membership have no node in common.
+	// moving replaces all voters, so that the halves of the joint membership have no node in
+	// common.
 	moving = cluster{first: members{voters: "2", learners: "13"}, changes: []members{{voters: "13"}}}
 	// replacing exchanges one voter for the learner.
 	replacing = cluster{first: withLearner.first, changes: []members{{voters: "124"}, {voters: "134"}}}
-	// onHosts is a new group of three hosts. They know a fourth, which can take the place of the third.
+	// onHosts is a new group of three hosts. They know a fourth, which can take the place of the
+	// third.
 	onHosts = cluster{first: three.first, hosts: true, changes: []members{withLearner.first, {voters: "124"}}}
 	// onOtherHosts lets the fourth take the place of the second.
 	onOtherHosts = cluster{first: three.first, hosts: true, changes: []members{withLearner.first, {voters: "134"}}}
 )
 
-// The clusters that begin with imports. That of state C lies beyond all entries that a search writes.
+// The clusters that begin with imports. That of state C lies beyond all entries that a search
+// writes.
 var (
 	importA = beginning{state: 'A', index: 3}
 	importB = beginning{state: 'B', index: 3}
@@ -53,7 +56,8 @@ func importing(beginnings ...beginning) cluster {
 
 // The starts.
 const (
-	// copied and backedUp give each node a copy of its disk: one of a running node, or of a closed one.
+	// copied and backedUp give each node a copy of its disk: one of a running node, or of a closed
+	// one.
 	copied   = "copy1 copy2 copy3 "
 	backedUp = "backup1 settle backup3 settle backup2 settle beat2 settle "
 	// lagging commits an entry that node 3 has missed.
@@ -62,20 +66,25 @@ const (
 	deposed = "write2 cut12 cut23 elect1 talk13 "
 	// abandoning restores nodes 1 and 3, which go on without the entries that node 2 has committed.
 	abandoning = copied + "write2 write2 write2 settle restore1 restore3 elect1 talk13 beat1 talk13 "
-	// abandoningLater does the same to node 3 alone, and the abandoned log ends in the later leader ID.
+	// abandoningLater does the same to node 3 alone, and the abandoned log ends in the later leader
+	// ID.
 	abandoningLater = copied + "lapse2 elect2 talk23 write2 write2 write2 talk23 cut12 restore3 elect1 talk13 beat1 talk13 "
-	// succeeded restores node 1 after it has committed an entry as leader. Node 2 has noticed neither.
+	// succeeded restores node 1 after it has committed an entry as leader. Node 2 has noticed
+	// neither.
 	succeeded = backedUp + "elect1 talk13 restore1 "
 	// twoRestored restores hosts 1 and 3 before the group exists. allAsked lets both learn that.
 	twoRestored = "copy1 copy3 crash1 crash3 restore1 restore3 tell1 tell3 "
 	allAsked    = "ask12 ask13 ask14 ask31 ask32 ask34 "
-	// twoLost restores the hosts that formed the group, after host 4 has replaced host 2. To host 1, all
-	// first voters now say that the group is new, and host 4 is as silent as one that was replaced.
+	// twoLost restores the hosts that formed the group, after host 4 has replaced host 2. To host
+	// 1, all first voters now say that the group is new, and host 4 is as silent as one that was
+	// replaced.
 	twoLost = "copy1 copy2 init2 elect2 talk12 change2.0 talk12 talk24 talk12 change2.1 talk12 talk24 talk12 talk24 talk14 " +
 		"write4 talk14 cut13 cut23 cut34 restore1 restore2 tell1 tell2 ask12 ask13 ask21 ask23 init3 "
-	// formedWithout3 restores host 1 to before the group, in which it has committed entries with host 2.
+	// formedWithout3 restores host 1 to before the group, in which it has committed entries with
+	// host 2.
 	formedWithout3 = "copy1 init2 elect2 talk12 cut23 restore1 tell1 "
-	// movedTo4 does so after host 4 has replaced host 3. Of the first voters, none has the last entry.
+	// movedTo4 does so after host 4 has replaced host 3. Of the first voters, none has the last
+	// entry.
 	movedTo4 = "copy1 init2 elect2 settle change2.0 settle change2.1 settle elect1 settle write1 talk14 restore1 tell1 "
 	// overwritable is figure 8 of the Raft paper: nodes 2 and 3 have different uncommitted entries
 	// at one index, of which that of node 3 is the later one. Node 2 leads again, and has begun to
@@ -127,7 +136,8 @@ var ofSeconds = []Scenario{
 	{Name: "snapshot", cluster: three, start: lagging, heals: true, bounds: bounds{purges: 1, writes: 1, ticks: 1}},
 	{Name: "late-snapshot", cluster: three, start: lagging + "snapshot2 talk23 cut23 beat2 write2", bounds: bounds{ticks: 2}},
 
-	// Reads. In the early ones, node 1 is elected before it learns that its last entry is committed.
+	// Reads. In the early ones, node 1 is elected before it learns that its last entry is
+	// committed.
 	{Name: "read", cluster: three, bounds: bounds{writes: 1, elections: 1, reads: 1}},
 	{Name: "read-early", cluster: three, start: "write2 split21.2 elect1 split13.4", bounds: bounds{reads: 1}},
 	{Name: "read-learner", cluster: withLearner, start: "elect1 talk13", bounds: bounds{reads: 1}},

@@ -9,7 +9,8 @@ import (
 type Result struct {
 	// Fault is a shortest run that breaks a rule. It is nil if there is none.
 	Fault *Outcome
-	// Stopped is set if the search has run out of room. It has tried all runs of up to Depth steps then.
+	// Stopped is set if the search has run out of room. It has tried all runs of up to Depth steps
+	// then.
 	Stopped bool
 	// States counts the states of the cluster, and NodeStates those of single nodes. Depth is the
 	// number of steps to the most distant state.
@@ -134,8 +135,8 @@ func (x *searcher) visit(r *run, o lineage) {
 	x.lineages = append(x.lineages, o)
 }
 
-// markVisited reports whether a state is new. It is not if the search has been there with a step more
-// to spend, since all that can follow now could follow then.
+// markVisited reports whether a state is new. It is not if the search has been there with a step
+// more to spend, since all that can follow now could follow then.
 func (x *searcher) markVisited(r *run) bool {
 	sum := maphash.Comparable(x.seed, r.world)
 	key := func(left bounds) uint64 { return mix(sum ^ maphash.Comparable(x.seed, left)) }

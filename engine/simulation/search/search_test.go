@@ -28,7 +28,8 @@ func named(t *testing.T, name string) *Scenario {
 	return &all[i]
 }
 
-// onlyInFull lists the largest scenarios of the set Seconds. Each has a smaller one on the same subject.
+// onlyInFull lists the largest scenarios of the set Seconds. Each has a smaller one on the same
+// subject.
 var onlyInFull = []string{"restore-two", "read", "lease-late-answer", "snapshot"}
 
 // chosen returns the scenarios that the flags and the form of the tests ask for.

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// snapshots implements [replica.Snapshots] without files. A snapshot is durable at once, and travels
-// as one packet: four bytes for its state, one that is 1 if a witness gets only the base, and the base.
+// snapshots implements [replica.Snapshots] without files. A snapshot is durable at once, and
+// travels as one packet: four bytes for its state, one that is 1 if a witness gets only the base,
+// and the base.
 //
 // Owner: the [node] it is part of.
 type snapshots struct {

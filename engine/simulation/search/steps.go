@@ -51,9 +51,9 @@ const (
 	stepSettle
 )
 
-// stepKinds has the name of each kind in a replay, its words in a trace, and the bound that it counts
-// against. In the words, $i and $j stand for nodes, and $n, $l and $m for the argument as a number, a
-// lane or a membership.
+// stepKinds has the name of each kind in a replay, its words in a trace, and the bound that it
+// counts against. In the words, $i and $j stand for nodes, and $n, $l and $m for the argument as a
+// number, a lane or a membership.
 var stepKinds = [...]struct {
 	name, words string
 	bound       bound

@@ -13,7 +13,8 @@ const nodesMax = 4
 func idOf(position int) codec.NodeID { return codec.NodeID(position + 1) }
 func positionOf(id codec.NodeID) int { return int(id) - 1 }
 
-// world is a state of the whole cluster. It consists of numbers, so it is cheap to copy and to hash.
+// world is a state of the whole cluster. It consists of numbers, so it is cheap to copy and to
+// hash.
 type world struct {
 	ghost
 	nodes [nodesMax]stateID
@@ -84,7 +85,8 @@ func (r *run) give(i int, in input) {
 	}
 }
 
-// deliver delivers the packets between two positions of a queue, and reports whether there were any.
+// deliver delivers the packets between two positions of a queue, and reports whether there were
+// any.
 func (r *run) deliver(from, to, begin, end int) bool {
 	if begin == end || r.fault != "" {
 		return false

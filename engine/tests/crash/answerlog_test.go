@@ -111,7 +111,8 @@ func (p promises) check(logs map[codec.NodeID]diskLog) error {
 	return nil
 }
 
-// checkLog checks a single log, and counts in copies the acknowledged puts that it holds at their log ids.
+// checkLog checks a single log, and counts in copies the acknowledged puts that it holds at their
+// log ids.
 func (p promises) checkLog(l diskLog, copies map[identity]int, sums map[codec.LogID]uint32) error {
 	seen := make(map[identity]codec.LogID, len(l.entries))
 	last := map[uint64]uint64{}

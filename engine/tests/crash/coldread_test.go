@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestLeaderThatCannotReadItsLog: a leader that can't read the entries that a follower needs keeps running, since it has
-// applied them, and the follower catches up all the same.
+// TestLeaderThatCannotReadItsLog: a leader that can't read the entries that a follower needs keeps
+// running, since it has applied them, and the follower catches up all the same.
 func TestLeaderThatCannotReadItsLog(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -37,9 +37,9 @@ func (s *starved) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// TestNoFileDescriptorForAMoment takes all file descriptors from a process with three nodes whose logs reach the end
-// of their segments together. No node stops, and all work again once there are descriptors. No other test may run
-// meanwhile, because it would lack them too.
+// TestNoFileDescriptorForAMoment takes all file descriptors from a process with three nodes whose
+// logs reach the end of their segments together. No node stops, and all work again once there are
+// descriptors. No other test may run meanwhile, because it would lack them too.
 func TestNoFileDescriptorForAMoment(t *testing.T) {
 	r := rand.New(rand.NewPCG(newSeed(t), 0))
 	dirs := nodeDirs(t.TempDir())
@@ -80,8 +80,8 @@ func TestNoFileDescriptorForAMoment(t *testing.T) {
 	endWhole(t, s, machines, b, dirs)
 }
 
-// endWhole ends a test in which all nodes run: it checks that the cluster works, closes it, and checks that its logs
-// keep every promise. It returns the logs.
+// endWhole ends a test in which all nodes run: it checks that the cluster works, closes it, and
+// checks that its logs keep every promise. It returns the logs.
 func endWhole(t *testing.T, s *seats, machines []*machine, b *answerLog, dirs []string) map[codec.NodeID]diskLog {
 	t.Helper()
 	if err := errors.Join(finish(t.Context(), s, machines, b, 1000), s.close()); err != nil {

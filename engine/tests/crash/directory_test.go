@@ -42,7 +42,8 @@ func openSolo(ctx context.Context, cfg engine.Config) (*solo, error) {
 	return s, nil
 }
 
-// put proposes serials first to last of client 1 and records acknowledgements, up to the first error.
+// put proposes serials first to last of client 1 and records acknowledgements, up to the first
+// error.
 func (s *solo) put(ctx context.Context, b *answerLog, first, last uint64) error {
 	for serial := first; serial <= last; serial++ {
 		id := identity{1, serial}

@@ -104,7 +104,8 @@ func copyDir(dir string) (*vfs.Mem, error) {
 	return disk, err
 }
 
-// checkDirs compares the logs in the data directories of nodes 1, 2, ... with the promises, and returns them.
+// checkDirs compares the logs in the data directories of nodes 1, 2, ... with the promises, and
+// returns them.
 func (b *answerLog) checkDirs(dirs []string) (map[codec.NodeID]diskLog, error) {
 	logs, err := readDirs(dirs)
 	if err == nil {

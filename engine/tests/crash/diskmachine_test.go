@@ -19,7 +19,8 @@ import (
 
 const stateFile = "/state"
 
-// diskMachine is a machine that keeps its state in one file on its node's disk, and replaces that in the background.
+// diskMachine is a machine that keeps its state in one file on its node's disk, and replaces that
+// in the background.
 type diskMachine struct {
 	keptMachine
 	disk     vfs.FS
@@ -99,8 +100,8 @@ func storedState(disk vfs.FS) (*machineState, error) {
 	return readState(io.NewSectionReader(f, 0, math.MaxInt64))
 }
 
-// checkStored checks that the state machine's file holds the entries of a snapshot without a state. Otherwise the node
-// would ask its leader for the state, and the loss would go unnoticed.
+// checkStored checks that the state machine's file holds the entries of a snapshot without a state.
+// Otherwise the node would ask its leader for the state, and the loss would go unnoticed.
 func checkStored(store *snapshot.Store, info snapshot.Info, disk vfs.FS) error {
 	if !info.Stateless {
 		return nil

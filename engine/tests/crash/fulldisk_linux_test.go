@@ -37,8 +37,8 @@ func smallDisk(t *testing.T, size string) string {
 	return dir
 }
 
-// TestDiskFullInACluster fills the real disk of one of three nodes under load. That node stops and says why, while
-// the others go on. When there is room again, it opens and catches up.
+// TestDiskFullInACluster fills the real disk of one of three nodes under load. That node stops and
+// says why, while the others go on. When there is room again, it opens and catches up.
 func TestDiskFullInACluster(t *testing.T) {
 	t.Parallel()
 	small := smallDisk(t, "4m")

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// stopsWith checks that a node stopped by itself with an error of the disk, and returns it to all callers.
+// stopsWith checks that a node stopped by itself with an error of the disk, and returns it to all
+// callers.
 func stopsWith(t *testing.T, n *engine.Raft, put error, cause error) {
 	t.Helper()
 	var unknown *engine.UnknownError
@@ -32,8 +33,8 @@ func stopsWith(t *testing.T, n *engine.Raft, put error, cause error) {
 	}
 }
 
-// TestDiskFullOfANode fills the disk of a node in the middle of a write. The node stops and says why. When there is
-// room again, it opens with everything that it acknowledged.
+// TestDiskFullOfANode fills the disk of a node in the middle of a write. The node stops and says
+// why. When there is room again, it opens with everything that it acknowledged.
 func TestDiskFullOfANode(t *testing.T) {
 	t.Parallel()
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO} {

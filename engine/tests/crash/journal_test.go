@@ -51,7 +51,8 @@ func (j *journal) String() string {
 	return string(bytes.Join(append(append([][]byte(nil), j.lines[from:]...), j.lines[:from]...), nil))
 }
 
-// explain describes the state of each node and the last log lines, to show why a cluster makes no progress.
+// explain describes the state of each node and the last log lines, to show why a cluster makes no
+// progress.
 func (g *grid) explain() string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

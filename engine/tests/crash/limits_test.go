@@ -44,7 +44,8 @@ func TestAddressThatIsNone(t *testing.T) {
 	stillGood(t, soloConfig(dir), b)
 }
 
-// TestProposalAboveTheLimit: a proposal above the limit is refused. One of exactly the limit is accepted.
+// TestProposalAboveTheLimit: a proposal above the limit is refused. One of exactly the limit is
+// accepted.
 func TestProposalAboveTheLimit(t *testing.T) {
 	cfg := soloConfig(t.TempDir())
 	cfg.ProposalBytesMax, cfg.IntakeBytesMax = 1000, 1500

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// machine is a state machine that records its entries. It refuses a put that appears twice or out of its client's
-// order, which stops the node.
+// machine is a state machine that records its entries. It refuses a put that appears twice or out
+// of its client's order, which stops the node.
 type machine struct {
 	mu      sync.Mutex
 	at      map[identity]codec.LogID
@@ -95,8 +95,9 @@ func (m *machine) holds(p promises) error {
 // seats holds the nodes. A node can be replaced after a restart while clients use it.
 type seats [3]atomic.Pointer[engine.Raft]
 
-// leader waits until a node leads, and returns the first one, beginning at a given seat. There may be two while one
-// is cut off and doesn't know of the other. It polls, because the nodes change meanwhile.
+// leader waits until a node leads, and returns the first one, beginning at a given seat. There may
+// be two while one is cut off and doesn't know of the other. It polls, because the nodes change
+// meanwhile.
 func (s *seats) leader(ctx context.Context, from uint64) (*engine.Raft, error) {
 	for {
 		for i := range uint64(len(s)) {
@@ -125,16 +126,18 @@ type load struct {
 	seed     uint64
 	failed   func(error) // called when a client gets an impossible answer
 
-	// pause is how long a client rests after a put or a window of puts. It must not be 0 in a synctest bubble, where
-	// time, and with it heartbeats and elections, stands still while any goroutine works.
+	// pause is how long a client rests after a put or a window of puts. It must not be 0 in a
+	// synctest bubble, where time, and with it heartbeats and elections, stands still while any
+	// goroutine works.
 	pause time.Duration
 }
 
-// waitTimeout is how long a closed-loop client waits for an answer before it sends another put to another node.
+// waitTimeout is how long a closed-loop client waits for an answer before it sends another put to
+// another node.
 const waitTimeout = 500 * time.Millisecond
 
-// retryPause is the pause after an error that says that a put had no effect: the node may be shutting down, or not
-// yet know that it is no longer the leader.
+// retryPause is the pause after an error that says that a put had no effect: the node may be
+// shutting down, or not yet know that it is no longer the leader.
 const retryPause = time.Millisecond
 
 func (l *load) run(ctx context.Context) {
@@ -284,8 +287,8 @@ func putOne(ctx context.Context, s *seats, record *answerLog, client uint64) (la
 	}
 }
 
-// finish checks that a cluster still works: a last put is acknowledged and applied by every node, and every state
-// machine was given everything acknowledged in any life.
+// finish checks that a cluster still works: a last put is acknowledged and applied by every node,
+// and every state machine was given everything acknowledged in any life.
 func finish(ctx context.Context, s *seats, machines []*machine, b *answerLog, client uint64) error {
 	last, err := putOne(ctx, s, b, client)
 	if err != nil {

@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/panjf2000/ants/v2.(*poolCommon).ticktock"))
 }
 
-// newSeed returns the seed of a test and prints how to repeat it. A seed repeats the random choices but not the
-// scheduling of goroutines, so a failure may need several runs.
+// newSeed returns the seed of a test and prints how to repeat it. A seed repeats the random choices
+// but not the scheduling of goroutines, so a failure may need several runs.
 func newSeed(t *testing.T) uint64 {
 	t.Helper()
 	seed := *seedFlag

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestPowerCutOfANewNode cuts the power of a node before each disk operation in turn, beginning with the founding of
-// its cluster. So everything that it stores about peers, membership, votes and entries is lost once. Then it must
-// work with either of the other nodes.
+// TestPowerCutOfANewNode cuts the power of a node before each disk operation in turn, beginning
+// with the founding of its cluster. So everything that it stores about peers, membership, votes and
+// entries is lost once. Then it must work with either of the other nodes.
 func TestPowerCutOfANewNode(t *testing.T) {
 	logSyncs(t)
 	seed := newSeed(t)

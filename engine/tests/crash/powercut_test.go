@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// grid is a cluster in this process whose nodes' disks can lose power. It runs in a synctest bubble: elections take
-// no real time, and a cluster that hangs fails at once.
+// grid is a cluster in this process whose nodes' disks can lose power. It runs in a synctest
+// bubble: elections take no real time, and a cluster that hangs fails at once.
 //
 // Owner: the test's goroutine; clients reach the nodes through seats.
 type grid struct {
@@ -53,7 +53,8 @@ func newGrid(seed uint64) *grid {
 	return g
 }
 
-// insert gives a node a disk that is fast, slow, or so slow that a quorum of the others commits without it.
+// insert gives a node a disk that is fast, slow, or so slow that a quorum of the others commits
+// without it.
 func (g *grid) insert(i int, mem *vfs.Mem) {
 	slow := []time.Duration{0, 2 * time.Millisecond, 20 * time.Millisecond}[g.r.IntN(3)]
 	g.disks[i] = newPowerDisk(mem, slow, g.r.Uint64())
@@ -109,7 +110,8 @@ func (g *grid) initialize(ctx context.Context) error {
 	return g.seats[0].Load().Initialize(ctx, codec.NewMembership(codec.SeveralLeadersPerTerm, members...))
 }
 
-// victims chooses the nodes that lose power: one, preferably the leader, or two, or all; in random order.
+// victims chooses the nodes that lose power: one, preferably the leader, or two, or all; in random
+// order.
 func (g *grid) victims() []int {
 	all := g.r.Perm(3)
 	switch n := g.r.IntN(4); n {
@@ -125,8 +127,8 @@ func (g *grid) victims() []int {
 	}
 }
 
-// cut cuts the power of the victims: the first at a random operation, or after a while without one, which happens to
-// nodes that are cut off; the others at the same time.
+// cut cuts the power of the victims: the first at a random operation, or after a while without one,
+// which happens to nodes that are cut off; the others at the same time.
 func (g *grid) cut(ctx context.Context, victims []int) error {
 	first := g.disks[victims[0]]
 	first.cutAt(1 + g.r.IntN(60))
@@ -143,8 +145,8 @@ func (g *grid) cut(ctx context.Context, victims []int) error {
 	return nil
 }
 
-// check compares the logs after the cut with what was acknowledged. For nodes that still have power it uses what a
-// cut at this moment would leave. It returns the victims' disks with the power back.
+// check compares the logs after the cut with what was acknowledged. For nodes that still have power
+// it uses what a cut at this moment would leave. It returns the victims' disks with the power back.
 func (g *grid) check(victims []int) (map[int]*vfs.Mem, error) {
 	promised := g.answerLog.promises()
 	left, logs := map[int]*vfs.Mem{}, map[codec.NodeID]diskLog{}
@@ -260,8 +262,8 @@ func (g *grid) progress(ctx context.Context) error {
 	}
 }
 
-// depose cuts the leader off and waits until another one commits. Sometimes the leader can still send at first, so
-// that the others get entries whose outcome it never learns.
+// depose cuts the leader off and waits until another one commits. Sometimes the leader can still
+// send at first, so that the others get entries whose outcome it never learns.
 func (g *grid) depose(ctx context.Context) error {
 	leader, err := g.seats.leader(ctx, 0)
 	if err != nil {
@@ -284,8 +286,8 @@ func (g *grid) depose(ctx context.Context) error {
 	return g.progress(ctx)
 }
 
-// round is one power cut with the recovery. Sometimes a leader is deposed before, and returns before or after the
-// cut.
+// round is one power cut with the recovery. Sometimes a leader is deposed before, and returns
+// before or after the cut.
 func (g *grid) round(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -355,7 +357,8 @@ func (g *grid) underLoad(t *testing.T, seed uint64, test func(ctx context.Contex
 	}
 }
 
-// hasAllEffects reports whether enough cuts lost bytes, one hit a node that was opening, and a leader was deposed.
+// hasAllEffects reports whether enough cuts lost bytes, one hit a node that was opening, and a
+// leader was deposed.
 func (g *grid) hasAllEffects() bool {
 	return g.takers >= g.cuts/20 && g.repairs > 0 && g.deposed > 0
 }
@@ -367,7 +370,8 @@ func TestPowerCut(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		g := newGrid(seed)
 		g.underLoad(t, seed, func(ctx context.Context) error {
-			// A few rounds may lack one of the effects by chance, so more follow until each has occurred.
+			// A few rounds may lack one of the effects by chance, so more follow until each has
+			// occurred.
 			least := rounds(15, 60)
 			for n := 0; n < least || (!g.hasAllEffects() && n < 10*least); n++ {
 				if err := g.round(ctx); err != nil {
@@ -386,7 +390,8 @@ func TestPowerCut(t *testing.T) {
 	})
 }
 
-// TestCheckerNoticesDisksThatLie tests the checker: disks that only claim to sync lose acknowledged puts.
+// TestCheckerNoticesDisksThatLie tests the checker: disks that only claim to sync lose acknowledged
+// puts.
 func TestCheckerNoticesDisksThatLie(t *testing.T) {
 	seed := newSeed(t)
 	testbed.Watched(t, func(t *testing.T) {

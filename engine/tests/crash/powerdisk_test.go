@@ -21,9 +21,9 @@ import (
 // errPowerOff is returned by every operation of a disk without power.
 var errPowerOff = errors.New("the disk has no power")
 
-// powerDisk is a disk in memory whose power can be cut, at once or at a later operation. Without power every
-// operation fails, so the contents no longer change. The node stops by itself. What it still sends rests on syncs
-// before the cut, as if the network had delayed it.
+// powerDisk is a disk in memory whose power can be cut, at once or at a later operation. Without
+// power every operation fails, so the contents no longer change. The node stops by itself. What it
+// still sends rests on syncs before the cut, as if the network had delayed it.
 //
 // Owner: none; mu guards everything and makes the cut happen between two operations.
 type powerDisk struct {
@@ -116,8 +116,8 @@ func (d *powerDisk) read(op func() error) error {
 	return op()
 }
 
-// afterCut returns the contents after the power is back, and how many bytes that readers saw are lost or changed. For
-// a disk with power it returns what a cut at this moment would leave.
+// afterCut returns the contents after the power is back, and how many bytes that readers saw are
+// lost or changed. For a disk with power it returns what a cut at this moment would leave.
 func (d *powerDisk) afterCut(c vfs.Crash) (left *vfs.Mem, taken int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -126,7 +126,8 @@ func (d *powerDisk) afterCut(c vfs.Crash) (left *vfs.Mem, taken int, err error) 
 	return left, taken, err
 }
 
-// difference counts the bytes of files below dir that are missing or different in the second file system.
+// difference counts the bytes of files below dir that are missing or different in the second file
+// system.
 func difference(before, after *vfs.Mem, dir string) (n int, err error) {
 	names, err := before.ReadDir(dir)
 	if err != nil {
@@ -195,7 +196,8 @@ func (d *powerDisk) CheckDirect(name string) error { return d.mem.CheckDirect(na
 // bufferedSyncs and directSyncs count the syncs of log segments in all tests, for docs/evidence.md.
 var bufferedSyncs, directSyncs atomic.Int64
 
-// syncCounter returns the counter for a file that is opened with flag, or nil if it is not a segment.
+// syncCounter returns the counter for a file that is opened with flag, or nil if it is not a
+// segment.
 func syncCounter(name string, flag int) *atomic.Int64 {
 	if _, err := strconv.ParseUint(filepath.Base(name), 10, 64); err != nil {
 		return nil

@@ -30,7 +30,8 @@ func sealPut(put []byte) []byte {
 	return put
 }
 
-// appendPut appends a put with padding of random length: mostly short, sometimes several disk blocks.
+// appendPut appends a put with padding of random length: mostly short, sometimes several disk
+// blocks.
 func appendPut(dst []byte, id identity, r *rand.Rand) []byte {
 	start := len(dst)
 	dst = appendIdentity(dst, id)

@@ -45,7 +45,8 @@ func reclaimFrame(g codec.GroupID, i codec.Index) codec.Frame {
 	return f
 }
 
-// reclaimChild writes to the busy group of a log and purges it until it is killed. It reports each durable entry.
+// reclaimChild writes to the busy group of a log and purges it until it is killed. It reports each
+// durable entry.
 func reclaimChild(args []string) error {
 	l, err := wal.Open(reclaimConfig(args[0]))
 	if err != nil {
@@ -78,8 +79,8 @@ func reclaimChild(args []string) error {
 	}
 }
 
-// TestExt4PowerCutWhileReclaiming cuts the power of an ext4 on which a log frees the space of old segments. The log
-// must open and contain everything that was acknowledged and not purged.
+// TestExt4PowerCutWhileReclaiming cuts the power of an ext4 on which a log frees the space of old
+// segments. The log must open and contain everything that was acknowledged and not purged.
 func TestExt4PowerCutWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(newSeed(t), 0))

@@ -89,8 +89,8 @@ func (g *grid) keep(i int, cfg *engine.Config) {
 	cfg.Snapshot, cfg.Keep = g.policy, g.kept
 }
 
-// checkKept checks that a node can start from what a cut left: there is an intact snapshot that reaches the beginning
-// of the log, or a log from the first entry on.
+// checkKept checks that a node can start from what a cut left: there is an intact snapshot that
+// reaches the beginning of the log, or a log from the first entry on.
 func checkKept(node codec.NodeID, disk *vfs.Mem) error {
 	l, err := readLog(node, disk)
 	if err != nil {
@@ -118,11 +118,12 @@ func checkKept(node codec.NodeID, disk *vfs.Mem) error {
 	return store.Close()
 }
 
-// TestPowerCutWithSnapshots cuts the power under load while nodes take snapshots, purge their logs, and send
-// snapshots to nodes that were away too long.
+// TestPowerCutWithSnapshots cuts the power under load while nodes take snapshots, purge their logs,
+// and send snapshots to nodes that were away too long.
 func TestPowerCutWithSnapshots(t *testing.T) { cutWithSnapshots(t, inMemory) }
 
-// TestPowerCutWithStateOnDisk does the same while state machines sync their own files in the background.
+// TestPowerCutWithStateOnDisk does the same while state machines sync their own files in the
+// background.
 func TestPowerCutWithStateOnDisk(t *testing.T) { cutWithSnapshots(t, onDisk) }
 
 // statePlace says where state machines keep their state.
@@ -159,8 +160,8 @@ func cutWithSnapshots(t *testing.T, place statePlace) {
 	})
 }
 
-// TestPowerCutAtEachStepOfAnInstall cuts the power of a node that receives a snapshot before each disk operation in
-// turn, from its opening until it has caught up.
+// TestPowerCutAtEachStepOfAnInstall cuts the power of a node that receives a snapshot before each
+// disk operation in turn, from its opening until it has caught up.
 func TestPowerCutAtEachStepOfAnInstall(t *testing.T) {
 	logSyncs(t)
 	seed := newSeed(t)
@@ -190,8 +191,8 @@ func TestPowerCutAtEachStepOfAnInstall(t *testing.T) {
 	}
 }
 
-// installWithCut sends a node a snapshot and cuts its power before an operation. It reports whether there was such an
-// operation.
+// installWithCut sends a node a snapshot and cuts its power before an operation. It reports whether
+// there was such an operation.
 func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -285,8 +286,8 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 	return true, nil
 }
 
-// TestPowerCutAtEachStepOfASnapshot cuts the power before each operation in turn while a node takes a snapshot,
-// purges its log, and takes another snapshot.
+// TestPowerCutAtEachStepOfASnapshot cuts the power before each operation in turn while a node takes
+// a snapshot, purges its log, and takes another snapshot.
 func TestPowerCutAtEachStepOfASnapshot(t *testing.T) {
 	t.Parallel()
 	for _, place := range []statePlace{inMemory, onDisk} {

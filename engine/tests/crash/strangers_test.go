@@ -39,8 +39,8 @@ type stranger struct {
 	hello   *codec.Handshake
 	verdict codec.HandshakeStatus
 	sends   []byte // after the accepted handshake; nil: nothing
-	// silent: it sends less than it should and then nothing. The node closes a connection without a complete
-	// handshake. After a handshake it must tolerate silence.
+	// silent: it sends less than it should and then nothing. The node closes a connection without a
+	// complete handshake. After a handshake it must tolerate silence.
 	silent bool
 }
 
@@ -51,8 +51,9 @@ func hello(from, to codec.NodeID, cluster string, lane codec.Lane) *codec.Handsh
 	return h
 }
 
-// strangers returns all kinds for one node. A node that is no member is accepted, because it may be one that this
-// node doesn't know yet, but has no influence. To be heard, a stranger uses the stolen identity of the next node.
+// strangers returns all kinds for one node. A node that is no member is accepted, because it may be
+// one that this node doesn't know yet, but has no influence. To be heard, a stranger uses the
+// stolen identity of the next node.
 func strangers(to codec.NodeID, stolen codec.Incarnation) []stranger {
 	garbage := make([]byte, 10_000)
 	rand.Read(garbage)
@@ -153,7 +154,8 @@ func (s *stranger) visit(address string) error {
 // ended reports whether the error means that the other side closed the connection.
 func ended(err error) bool { return !errors.Is(err, os.ErrDeadlineExceeded) }
 
-// TestStrangers connects all kinds of strangers to a cluster under load. It goes on committing, and no node stops.
+// TestStrangers connects all kinds of strangers to a cluster under load. It goes on committing, and
+// no node stops.
 func TestStrangers(t *testing.T) {
 	t.Parallel()
 	r := mathrand.New(mathrand.NewPCG(newSeed(t), 0))

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestStrangersMembershipIsNotUnpacked: a node that is no member sends 300 appends of a few kilobytes, each with a
-// compressed membership of 60 MiB. Unpacking them would keep a leader busy for longer than its followers wait.
+// TestStrangersMembershipIsNotUnpacked: a node that is no member sends 300 appends of a few
+// kilobytes, each with a compressed membership of 60 MiB. Unpacking them would keep a leader busy
+// for longer than its followers wait.
 func TestStrangersMembershipIsNotUnpacked(t *testing.T) {
 	t.Parallel()
 	r := mathrand.New(mathrand.NewPCG(newSeed(t), 0))
@@ -47,8 +48,8 @@ func TestStrangersMembershipIsNotUnpacked(t *testing.T) {
 	}
 }
 
-// compressedMembership returns a frame that no encoder produces: a compressed frame with a membership instead of a
-// command.
+// compressedMembership returns a frame that no encoder produces: a compressed frame with a
+// membership instead of a command.
 func compressedMembership(t *testing.T, size int) []byte {
 	t.Helper()
 	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize, codec.FrameHeaderSize+size+8), make([]byte, size))

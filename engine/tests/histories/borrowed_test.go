@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// alwaysFree lists, by type, the fields that must be zero or empty on an idle node and on a closed one.
+// alwaysFree lists, by type, the fields that must be zero or empty on an idle node and on a closed
+// one.
 var alwaysFree = map[string]string{
 	// Each limit that a host's groups share is made of these, so a new one needs no entry.
 	"share.Limit": "held",
@@ -171,8 +172,8 @@ type audit struct {
 	subject
 	types map[string]bool
 	leaks []string
-	// incomplete counts each running node's incomplete snapshots, and forResuming is what may be held
-	// for them.
+	// incomplete counts each running node's incomplete snapshots, and forResuming is what may be
+	// held for them.
 	incomplete  map[string]int64
 	forResuming []holding
 }
@@ -183,9 +184,9 @@ type holding struct {
 	amount       int64
 }
 
-// keptForResuming reports whether a field holds one element for each incomplete snapshot. A receiver
-// keeps that until the next one comes, even if its member has caught up from the log meanwhile; see
-// "Disks" in docs/deployment.md.
+// keptForResuming reports whether a field holds one element for each incomplete snapshot. A
+// receiver keeps that until the next one comes, even if its member has caught up from the log
+// meanwhile; see "Disks" in docs/deployment.md.
 func keptForResuming(o object, field string) bool {
 	switch o.name {
 	case "snapshot.Store":

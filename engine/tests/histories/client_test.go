@@ -44,7 +44,8 @@ type client struct {
 	// leadership is the one that the client last saw, for conditional writes.
 	leadership engine.LeaderID
 	session    engine.SessionState
-	// sessionBytes adds up the results that share a session's cache. It is nil outside of such a step.
+	// sessionBytes adds up the results that share a session's cache. It is nil outside of such a
+	// step.
 	sessionBytes *atomic.Int64
 	// crowd is nil unless the client is part of a crowd.
 	crowd *liveCrowd
@@ -68,7 +69,8 @@ func (c *cluster) startClients() (stop func()) {
 				defer running.Add(-1)
 				for ctx.Err() == nil {
 					step(one)
-					// Whole milliseconds let clients wake together, so that they really run in parallel.
+					// Whole milliseconds let clients wake together, so that they really run in
+					// parallel.
 					wake := time.Now().Add(time.Duration(one.random.ExpFloat64() * float64(gap)))
 					c.pause(time.Until(wake.Truncate(time.Millisecond)))
 				}

@@ -31,7 +31,8 @@ const (
 
 // cluster is the nodes or hosts of one seed.
 //
-// Owner: the test's goroutine. Others use only the groups, the atomic fields, and whether hosts is nil.
+// Owner: the test's goroutine. Others use only the groups, the atomic fields, and whether hosts is
+// nil.
 type cluster struct {
 	*trial
 	seed   uint64
@@ -296,7 +297,8 @@ func (c *cluster) cutPower(m *site.Machine) {
 				disk.cutPower(c.random)
 			}
 		}
-		// This only ends the goroutines. Their syncs fail, and they must not take leave of their peers.
+		// This only ends the goroutines. Their syncs fail, and they must not take leave of their
+		// peers.
 		m.Link.Cut()
 		_ = c.running[m.ID].Close()
 		m.Link.Heal()

@@ -19,7 +19,8 @@ type crowd struct {
 	actions        []action
 	// resultSizes is nil for the usual sizes.
 	resultSizes []int
-	// isUniform gives all calls the same options and little data, so that any two may share a batch.
+	// isUniform gives all calls the same options and little data, so that any two may share a
+	// batch.
 	isUniform bool
 	// isStaggered lets the clients call at different instants, so that each read has its own round.
 	isStaggered bool
@@ -65,8 +66,8 @@ func stampede(a action, steps int) crowd {
 	return crowd{name: "stampede", clients: 1200, steps: steps, actions: []action{a}, resultSizes: []int{0, 8, 9}, isUniform: true}
 }
 
-// liveCrowd has the options among which the clients of a crowd choose, and their progress. Each crowd
-// has only a few options, so that many calls are alike, and many differ in just one respect.
+// liveCrowd has the options among which the clients of a crowd choose, and their progress. Each
+// crowd has only a few options, so that many calls are alike, and many differ in just one respect.
 //
 // Owner: shared by those clients. Only the atomic fields change once they run.
 type liveCrowd struct {
@@ -137,7 +138,8 @@ func (c *cluster) meet(kind crowd, f fault) {
 	if kind.warmsUp {
 		c.warmUp(g, target)
 	} else if !target.leads() && (kind.rests || c.random.IntN(2) == 0) {
-		// A node that has measured a low rate forms no batches. On a new connection it starts afresh.
+		// A node that has measured a low rate forms no batches. On a new connection it starts
+		// afresh.
 		m.Link.Cut()
 		m.Link.Heal()
 		c.pause(2 * electionTimeout)
@@ -223,7 +225,8 @@ func (c *cluster) prepare(g *group, kind crowd) *liveCrowd {
 		waitTimeout,
 	}
 	if kind.isStaggered {
-		// Most readers soon leave and come back, so their rounds pile up around those that still wait.
+		// Most readers soon leave and come back, so their rounds pile up around those that still
+		// wait.
 		h.lives = append(h.lives, slices.Repeat([]time.Duration{30 * time.Millisecond}, 20)...)
 	}
 	present := g.leader(c.random).Metrics().Vote.Leader

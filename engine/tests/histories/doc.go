@@ -7,8 +7,8 @@
 //	                           porcupine, and the promises
 //
 // The nodes run on package site, in virtual time. A seed selects the hardware, the settings, the
-// calls and the order of the faults. Even seeds use lone nodes, and odd ones hosts with groups. Go's
-// scheduler is not seeded, so repeat a seed to see its failure again:
+// calls and the order of the faults. Even seeds use lone nodes, and odd ones hosts with groups.
+// Go's scheduler is not seeded, so repeat a seed to see its failure again:
 //
 //	go test ./engine/tests/histories -histories.seeds 500
 //	go test ./engine/tests/histories -histories.first 17 -histories.seeds 1 -count 20 -v
@@ -25,9 +25,9 @@
 // event is missing, so a change to the workload can make a sample slow. With -v, a test prints the
 // events for which it goes on; choose a sample that reaches them.
 //
-// Whenever the clients have finished, and again after Close, an audit checks that all nodes and hosts
-// have given back what they borrowed. When the engine gets a counter, a queue or a permit, add it to
-// the tables in borrowed_test.go. The audit does not run under the race detector.
+// Whenever the clients have finished, and again after Close, an audit checks that all nodes and
+// hosts have given back what they borrowed. When the engine gets a counter, a queue or a permit,
+// add it to the tables in borrowed_test.go. The audit does not run under the race detector.
 //
 // TestAdvice tests docs/errors.md. Its clients make payments, and follow the page after each error.
 // An audit then checks that no payment was made twice, and that each client was told the truth.
@@ -43,7 +43,8 @@
 // its seeds have a witness, or state on disk, or both. In the other tests the membership never
 // changes, and the state machine is in memory.
 //
-// TestWithoutAdmission repeats TestHistories with Config.NoAdaptiveAdmission, on one node and on all.
+// TestWithoutAdmission repeats TestHistories with Config.NoAdaptiveAdmission, on one node and on
+// all.
 //
 // Some bugs in engine/simulation/testdata/planted name a test here, which must find them:
 //
@@ -61,6 +62,6 @@
 // and late_test.go have a fixed scenario for each of some earlier bugs.
 //
 // advice_test.go runs and audits the payments. book_test.go has their state machine, and
-// payments_test.go the ways to send them. rows_test.go has the advice, and planted_test.go the wrong
-// advice.
+// payments_test.go the ways to send them. rows_test.go has the advice, and planted_test.go the
+// wrong advice.
 package histories

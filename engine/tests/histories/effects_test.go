@@ -66,7 +66,8 @@ func (c *client) overtake(delay time.Duration) (wait func()) {
 	return func() { <-made.done }
 }
 
-// sessionEnd reports whether a call found its session or its serial number gone, and the error's NoEffect.
+// sessionEnd reports whether a call found its session or its serial number gone, and the error's
+// NoEffect.
 func sessionEnd(err error) (ended, noEffect bool) {
 	switch err := err.(type) {
 	case *engine.SessionExpiredError:

@@ -206,8 +206,8 @@ func (c *cluster) stallApply(g *group, m *site.Machine) {
 	before := g.on(m).Metrics()
 	c.pause(longOutage / 2)
 	after := g.on(m).Metrics()
-	// The applier's queue takes four times ReadRequestsMax. With ReadRequestsMax more, the node looks for
-	// abandoned reads.
+	// The applier's queue takes four times ReadRequestsMax. With ReadRequestsMax more, the node
+	// looks for abandoned reads.
 	c.sawIf(after.Applied == before.Applied && after.Reads-before.Reads > 5*replica.ReadRequestsMax, "read rounds piled up behind Apply")
 	c.pause(longOutage / 2)
 }

@@ -23,7 +23,8 @@ var (
 )
 
 const (
-	// layouts is the number of seeds that cover lone nodes and hosts, with default and small limits.
+	// layouts is the number of seeds that cover lone nodes and hosts, with default and small
+	// limits.
 	layouts = 4
 	// extraSeedsMax limits the seeds that are added to see an event that is still missing.
 	extraSeedsMax = 60
@@ -43,7 +44,8 @@ type workload struct {
 	actions []action
 	// sessionsMax is 0 for the default.
 	sessionsMax int
-	// endsSessions is set if calls may find their session evicted, or their serial number overtaken.
+	// endsSessions is set if calls may find their session evicted, or their serial number
+	// overtaken.
 	endsSessions bool
 	// makesPayments gives each member a [book] as its state machine.
 	makesPayments bool
@@ -52,7 +54,8 @@ type workload struct {
 	variesMembers bool
 	// callsMax has the values of Config.CallsMax, from which each node draws one at every start.
 	callsMax []int
-	// withoutAdmission is the number of machines, from the first on, with Config.NoAdaptiveAdmission.
+	// withoutAdmission is the number of machines, from the first on, with
+	// Config.NoAdaptiveAdmission.
 	withoutAdmission int
 	// events must all happen, or a pass would prove too little.
 	events []string
@@ -70,8 +73,8 @@ func TestHistories(t *testing.T) {
 func TestWithoutAdmission(t *testing.T) {
 	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
 	events := []string{"leader changed", "batch of dozens", "*pipeline.BusyError", "unknown write applied"}
-	// These seeds have what the sample of TestHistories lacks: five nodes, reads without leases, and
-	// other faults for the crowds.
+	// These seeds have what the sample of TestHistories lacks: five nodes, reads without leases,
+	// and other faults for the crowds.
 	for name, w := range map[string]workload{
 		"on one node":  {withoutAdmission: 1, sample: []uint64{2}},
 		"on all nodes": {withoutAdmission: math.MaxInt, sample: []uint64{5}},

@@ -20,7 +20,8 @@ type history struct {
 	// steps orders events, since many have the same virtual time.
 	steps int64
 	calls []*call
-	// writes are in the order of their numbers, and applied in that of their positions, both from 1.
+	// writes are in the order of their numbers, and applied in that of their positions, both
+	// from 1.
 	writes, applied []*write
 	// committed is the highest index that is known to be committed.
 	committed engine.Index

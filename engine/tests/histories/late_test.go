@@ -18,8 +18,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestEndedSessionStaysEnded: a read is final once a session has ended. So an attempt of OpenSession
-// that arrives late must not bring the session back, and admit the commands behind it.
+// TestEndedSessionStaysEnded: a read is final once a session has ended. So an attempt of
+// OpenSession that arrives late must not bring the session back, and admit the commands behind it.
 func TestEndedSessionStaysEnded(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		ctx := t.Context()

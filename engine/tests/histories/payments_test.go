@@ -35,7 +35,8 @@ type payment struct {
 	serial uint64
 	// ctx is the context of the newest call.
 	ctx context.Context
-	// mayBePaid is set while a call before the newest one may have taken effect, or may still do so.
+	// mayBePaid is set while a call before the newest one may have taken effect, or may still do
+	// so.
 	mayBePaid bool
 	// otherCall has the error of a concurrent call with the same serial number.
 	otherCall error

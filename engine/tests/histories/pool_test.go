@@ -29,8 +29,9 @@ var poolWrite = action{"SessionPool.Do", anywhere, func(c *client) {
 	}
 }}
 
-// poolDo also notes whether the node lagged as [engine.SessionPool.Do] describes: it skipped entries
-// with a snapshot, or was still behind when the call could wait no longer. A witness always lags.
+// poolDo also notes whether the node lagged as [engine.SessionPool.Do] describes: it skipped
+// entries with a snapshot, or was still behind when the call could wait no longer. A witness always
+// lags.
 func (c *client) poolDo(ctx context.Context, w *write) outcome {
 	state := c.member.state
 	restores := state.restores.Load()

@@ -16,7 +16,8 @@ func inSession(propose func(*client, *engine.Session) []*call) func(*client) {
 			return
 		}
 		s := c.resume(c.session)
-		// The commands of this step acknowledge all earlier ones, and so have the cache to themselves.
+		// The commands of this step acknowledge all earlier ones, and so have the cache to
+		// themselves.
 		c.sessionBytes = new(atomic.Int64)
 		defer func() { c.sessionBytes = nil }()
 		for _, made := range propose(c, s) {

@@ -47,7 +47,8 @@ func (o object) field(path string) reflect.Value {
 
 func (o object) amount(path string) int64 { return amountOf(o.field(path)) }
 
-// amountOf returns the value of a number, the length of a collection, or 1 for anything else that is set.
+// amountOf returns the value of a number, the length of a collection, or 1 for anything else that
+// is set.
 func amountOf(v reflect.Value) (n int64) {
 	switch kind := v.Kind(); {
 	case v.CanInt():

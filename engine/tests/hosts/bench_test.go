@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// BenchmarkOpenGroups opens a host and its 1,000 groups, from 16 goroutines, after it was closed or killed. Each group has five
-// entries of 1 KiB, and perhaps a snapshot.
+// BenchmarkOpenGroups opens a host and its 1,000 groups, from 16 goroutines, after it was closed or
+// killed. Each group has five entries of 1 KiB, and perhaps a snapshot.
 func BenchmarkOpenGroups(b *testing.B) {
 	const groups, workers = 1000, 16
 	cfg := engine.Config{NodeID: 1, ClusterID: "test", Listen: "127.0.0.1:0"}

@@ -18,7 +18,8 @@ import (
 
 var costGroups = testenv.MeasuringFlag("cost.groups", "number of groups with which TestIdleGroups measures what they cost; 0: it only checks them, with a few")
 
-// TestIdleGroups has three hosts with many groups, of which one is busy. With -cost.groups 1000 it logs what they cost.
+// TestIdleGroups has three hosts with many groups, of which one is busy. With -cost.groups 1000 it
+// logs what they cost.
 func TestIdleGroups(t *testing.T) {
 	if *costGroups == 0 {
 		testbed.Virtually(t, testIdleGroups)
@@ -116,7 +117,8 @@ func hostRuns(h *testbed.HostCluster, i int) bool {
 	}
 }
 
-// loadGroup returns how many writes a second 256 clients make, one after the other each; 0 unless costs are measured.
+// loadGroup returns how many writes a second 256 clients make, one after the other each; 0 unless
+// costs are measured.
 func loadGroup(h *testbed.HostCluster, group engine.GroupID) float64 {
 	if *costGroups == 0 {
 		return 0

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestOneFloodHoldsUpNobodyElse: the state machines of one group hang while its callers propose as much as they can. It fills its part of
-// the queues and no more, other groups write as fast as before, and a new one finds room.
+// TestOneFloodHoldsUpNobodyElse: the state machines of one group hang while its callers propose as
+// much as they can. It fills its part of the queues and no more, other groups write as fast as
+// before, and a new one finds room.
 func TestOneFloodHoldsUpNobodyElse(t *testing.T) {
 	testbed.Virtually(t, testOneFloodHoldsUpNobodyElse)
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestHostIsReadyWithItsGroups: after a start all groups count, later only whether the host is cut off.
+// TestHostIsReadyWithItsGroups: after a start all groups count, later only whether the host is cut
+// off.
 func TestHostIsReadyWithItsGroups(t *testing.T) {
 	testbed.Virtually(t, testHostIsReadyWithItsGroups)
 }

@@ -57,7 +57,8 @@ func recoveredHost(h *testbed.HostCluster, name string, from engine.StoppedNode,
 	return states
 }
 
-// TestRecoverHost: two of three hosts are lost for good, and the groups of the third go on in a new cluster.
+// TestRecoverHost: two of three hosts are lost for good, and the groups of the third go on in a new
+// cluster.
 func TestRecoverHost(t *testing.T) { testbed.Virtually(t, testRecoverHost) }
 
 func testRecoverHost(t *testing.T) {

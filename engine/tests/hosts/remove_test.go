@@ -41,7 +41,8 @@ func (c *awaitedContext) Done() <-chan struct{} {
 	return c.Context.Done()
 }
 
-// TestRemoveStoppedGroup: a member that stopped by itself is removed without its state machine, once it has left the group.
+// TestRemoveStoppedGroup: a member that stopped by itself is removed without its state machine,
+// once it has left the group.
 func TestRemoveStoppedGroup(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroup) }
 
 func testRemoveStoppedGroup(t *testing.T) {
@@ -88,7 +89,8 @@ func testRemoveStoppedGroup(t *testing.T) {
 	}
 }
 
-// TestRemoveStoppedGroupAlone: no other host says whether this one was removed, until ctx ends or the host closes.
+// TestRemoveStoppedGroupAlone: no other host says whether this one was removed, until ctx ends or
+// the host closes.
 func TestRemoveStoppedGroupAlone(t *testing.T) { testbed.Virtually(t, testRemoveStoppedGroupAlone) }
 
 func testRemoveStoppedGroupAlone(t *testing.T) {
@@ -245,7 +247,8 @@ func testRemoveRightAfterTheChange(t *testing.T) {
 	}
 }
 
-// TestRemoveGroupThatAllHaveLeft while this host was down: those that it knows as members have deleted the group, and say so.
+// TestRemoveGroupThatAllHaveLeft while this host was down: those that it knows as members have
+// deleted the group, and say so.
 func TestRemoveGroupThatAllHaveLeft(t *testing.T) {
 	testbed.Virtually(t, testRemoveGroupThatAllHaveLeft)
 }
@@ -267,7 +270,8 @@ func testRemoveGroupThatAllHaveLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The last member may delete the group, too. It goes last, since host 2 may still have to ask it.
+	// The last member may delete the group, too. It goes last, since host 2 may still have to ask
+	// it.
 	for _, i := range []int{1, 0} {
 		if err := h.Hosts[i].Remove(h.Context(), 2); err != nil {
 			t.Fatal(err)
@@ -290,8 +294,8 @@ func testRemoveGroupThatAllHaveLeft(t *testing.T) {
 	}
 }
 
-// TestLostGroupReturnsUnderANewNumber: a group that has lost its quorum for good goes on beside the others of its hosts, as
-// [Host.Abandon] says.
+// TestLostGroupReturnsUnderANewNumber: a group that has lost its quorum for good goes on beside the
+// others of its hosts, as [Host.Abandon] says.
 func TestLostGroupReturnsUnderANewNumber(t *testing.T) {
 	testbed.Virtually(t, testLostGroupReturnsUnderANewNumber)
 }

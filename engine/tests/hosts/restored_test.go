@@ -81,8 +81,9 @@ func TestRestoredHost(t *testing.T) {
 	})
 }
 
-// TestNewGroupAfterRestoreAndReplacement creates groups while a voter is down. Host 2 was restored, and the
-// third host was replaced, so one node that host 2 knows may never have named its highest group.
+// TestNewGroupAfterRestoreAndReplacement creates groups while a voter is down. Host 2 was restored,
+// and the third host was replaced, so one node that host 2 knows may never have named its highest
+// group.
 func TestNewGroupAfterRestoreAndReplacement(t *testing.T) {
 	for _, first := range []string{"restore", "replacement"} {
 		t.Run(first+" first", func(t *testing.T) {

@@ -48,7 +48,8 @@ func (s slowSource) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// soleHost opens a host whose groups have it as their only member. open returns once a group has applied an entry.
+// soleHost opens a host whose groups have it as their only member. open returns once a group has
+// applied an entry.
 func soleHost(t *testing.T, cfg engine.HostConfig) (h *engine.Host, open func(engine.GroupID, engine.StateMachine) *engine.Raft) {
 	t.Helper()
 	cfg.NodeID, cfg.ClusterID = 1, "test"
@@ -121,8 +122,8 @@ func TestSnapshotsTakeTurns(t *testing.T) {
 	})
 }
 
-// A group that rests keeps its entries by its own policy. It purges them when the log has too many for all groups, or when it
-// has to copy them to free a file.
+// A group that rests keeps its entries by its own policy. It purges them when the log has too many
+// for all groups, or when it has to copy them to free a file.
 func TestLogAsksForSnapshots(t *testing.T) {
 	t.Parallel()
 	for what, limit := range map[string]int64{"the limit is reached": 512 << 10, "a file is freed": -1} {
@@ -183,7 +184,8 @@ func TestFilesOfGroups(t *testing.T) {
 	})
 }
 
-// TestInterruptedRemoval: a crash left the snapshots of a group that was removed from the log. The group never returns.
+// TestInterruptedRemoval: a crash left the snapshots of a group that was removed from the log. The
+// group never returns.
 func TestInterruptedRemoval(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		dir, snapshots, copied := t.TempDir(), t.TempDir(), t.TempDir()
@@ -205,7 +207,8 @@ func TestInterruptedRemoval(t *testing.T) {
 	})
 }
 
-// Groups restore their snapshots in turns too. One that waits for its turn can be closed, and its neighbours work.
+// Groups restore their snapshots in turns too. One that waits for its turn can be closed, and its
+// neighbours work.
 func TestRestoresTakeTurns(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -246,7 +249,8 @@ func TestRestoresTakeTurns(t *testing.T) {
 	})
 }
 
-// A host that was away gets the snapshots of many groups from several others, which send more at a time than it receives.
+// A host that was away gets the snapshots of many groups from several others, which send more at a
+// time than it receives.
 func TestManyGroupsGetSnapshots(t *testing.T) { testbed.Virtually(t, testManyGroupsGetSnapshots) }
 
 func testManyGroupsGetSnapshots(t *testing.T) {

@@ -31,7 +31,8 @@ func (f *slowVerify) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File
 	return f.fullUntilGone.OpenFile(name, flag, perm)
 }
 
-// holdStart opens group 2, and returns while that verifies the snapshot. finish completes the start.
+// holdStart opens group 2, and returns while that verifies the snapshot. finish completes the
+// start.
 func (f *slowVerify) holdStart(t *testing.T, h *engine.Host, snapshot string, sm engine.StateMachine) (finish func()) {
 	f.slow.Store(&snapshot)
 	var opening sync.WaitGroup

@@ -23,7 +23,8 @@ func (c *clock) Tick(e engine.Entry) error {
 	return nil
 }
 
-// TestEachGroupHasItsTime: a group has a time only if its configuration, or the host's, asks for that.
+// TestEachGroupHasItsTime: a group has a time only if its configuration, or the host's, asks for
+// that.
 func TestEachGroupHasItsTime(t *testing.T) { testbed.Virtually(t, testEachGroupHasItsTime) }
 
 func testEachGroupHasItsTime(t *testing.T) {

@@ -81,7 +81,8 @@ type hookedLog struct {
 
 func (l hookedLog) Close() error { return errors.Join(l.closing(), l.Log.Close()) }
 
-// A host completes the accepted writes of all groups, then closes its log, and returns the error of that.
+// A host completes the accepted writes of all groups, then closes its log, and returns the error of
+// that.
 func TestHostClosesItsLogLast(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

@@ -5,8 +5,8 @@
 //	MILLRACE_LONG=1 go test ./engine/tests/lifetime -v -timeout 0 -lifetime.seed 7
 //
 // Hosts 1 and 2 never restart, since a restart would hide what they have collected. The third host
-// is replaced again and again. Groups come and go, followers lag and get snapshots, and callers give
-// up. Two followers never catch up at all.
+// is replaced again and again. Groups come and go, followers lag and get snapshots, and callers
+// give up. Two followers never catch up at all.
 //
 // Heap, goroutines, files and allocations per write must be level between the end of the first
 // quarter and the end of the life, and the state machine of each closed member must be collected.

@@ -42,7 +42,8 @@ type life struct {
 	lastGroup engine.GroupID
 	// states has the state machines that were not seen to be collected yet.
 	states []opened
-	// writeBytesAfterLoss is the most that a write has allocated while a lost host was still a member.
+	// writeBytesAfterLoss is the most that a write has allocated while a lost host was still a
+	// member.
 	writeBytesAfterLoss int
 }
 

@@ -36,8 +36,8 @@ const (
 	goneHostBytes = 12 << 10
 	// goneFileBytes is the room in all logs together for the records of either.
 	goneFileBytes = 1 << 10
-	// bufferBytes allows for buffers that grow to fit the largest batch so far, or are made at their
-	// first use.
+	// bufferBytes allows for buffers that grow to fit the largest batch so far, or are made at
+	// their first use.
 	bufferBytes = 1 << 20
 )
 
@@ -91,7 +91,8 @@ func wantLevel(t *testing.T, first, last usage) {
 		{"goroutines", first.goroutines, last.goroutines, 8},
 		{"files", first.files, last.files, segments},
 		{"bytes in files", first.fileBytes, last.fileBytes, segments * segmentBytes},
-		// Samples of a healthy write differ by up to 40 %, and a queue that each round copies costs many times that.
+		// Samples of a healthy write differ by up to 40 %, and a queue that each round copies costs
+		// many times that.
 		{"bytes allocated per write", first.writeBytes, last.writeBytes, first.writeBytes},
 		{"objects allocated per write", first.writeObjects, last.writeObjects, first.writeObjects / 2},
 	} {

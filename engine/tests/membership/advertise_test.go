@@ -39,7 +39,8 @@ func TestNodeThatNamesAWrongAddress(t *testing.T) {
 	}
 }
 
-// TestAdvertise: the membership gets the advertised address, and an address that can't be dialed is rejected at once.
+// TestAdvertise: the membership gets the advertised address, and an address that can't be dialed is
+// rejected at once.
 func TestAdvertise(t *testing.T) {
 	t.Parallel()
 	listen := loopback.Address(t)

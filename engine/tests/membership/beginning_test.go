@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-// operator runs a cluster of three by hand and makes mistakes: it copies, restores and forgets directories.
-// It needs virtual time.
+// operator runs a cluster of three by hand and makes mistakes: it copies, restores and forgets
+// directories. It needs virtual time.
 type operator struct {
 	t       *testing.T
 	dir     string
@@ -33,7 +33,8 @@ type operator struct {
 	snapshotsKept int // 0 for the default
 }
 
-// notebook is a state machine that stores lines. On disk it keeps them for the next one that is opened at the same place.
+// notebook is a state machine that stores lines. On disk it keeps them for the next one that is
+// opened at the same place.
 type notebook struct {
 	mu    sync.Mutex
 	lines []string
@@ -218,7 +219,8 @@ func (o *operator) putBack(ids ...engine.NodeID) {
 	}
 }
 
-// oneState checks that all nodes that serve linearizable reads, at least this many, have the same state, and returns it.
+// oneState checks that all nodes that serve linearizable reads, at least this many, have the same
+// state, and returns it.
 func (o *operator) oneState(atLeast int) string {
 	o.t.Helper()
 	states := map[string][]engine.NodeID{}
@@ -244,8 +246,8 @@ func (o *operator) oneState(atLeast int) string {
 	return ""
 }
 
-// TestOneClusterOneState: however a cluster begins, and whichever directories are restored or left over, no two nodes ever
-// serve different states as the newest one.
+// TestOneClusterOneState: however a cluster begins, and whichever directories are restored or left
+// over, no two nodes ever serve different states as the newest one.
 func TestOneClusterOneState(t *testing.T) {
 	t.Parallel()
 	for _, s := range []struct {
@@ -358,8 +360,8 @@ func TestOneClusterOneState(t *testing.T) {
 }
 
 // TestImportThatComesLate: the cluster has begun with another state, and has no snapshot beyond the
-// import. The node that holds it takes the cluster's state, serves no read before that, and keeps it
-// after a restart.
+// import. The node that holds it takes the cluster's state, serves no read before that, and keeps
+// it after a restart.
 func TestImportThatComesLate(t *testing.T) {
 	t.Parallel()
 	for name, first := range map[string][]string{
@@ -402,8 +404,8 @@ func (o *operator) reads(id engine.NodeID, want string) {
 	}
 }
 
-// TestImportsWithOneLogID: the first commit needs a node with another export of the same index. Both
-// have the leader's state afterwards, also after a restart.
+// TestImportsWithOneLogID: the first commit needs a node with another export of the same index.
+// Both have the leader's state afterwards, also after a restart.
 func TestImportsWithOneLogID(t *testing.T) {
 	testbed.Virtually(t, testImportsWithOneLogID)
 }
@@ -444,7 +446,8 @@ func testGroupMovesToItsOwnCluster(t *testing.T) {
 	o.reads(2, "moved put")
 }
 
-// TestImportBesideTheOldDatabase: a state on disk that is behind the export is neither taken for the import nor replaced.
+// TestImportBesideTheOldDatabase: a state on disk that is behind the export is neither taken for
+// the import nor replaced.
 func TestImportBesideTheOldDatabase(t *testing.T) {
 	testbed.Virtually(t, testImportBesideTheOldDatabase)
 }
@@ -462,7 +465,8 @@ func testImportBesideTheOldDatabase(t *testing.T) {
 	}
 }
 
-// TestRecoveryMadeAgain: nodes of a first recovery that are added to the second take its state, also if they start late.
+// TestRecoveryMadeAgain: nodes of a first recovery that are added to the second take its state,
+// also if they start late.
 func TestRecoveryMadeAgain(t *testing.T) { testbed.Virtually(t, testRecoveryMadeAgain) }
 
 func testRecoveryMadeAgain(t *testing.T) {
@@ -501,8 +505,8 @@ func testRecoveryMadeAgain(t *testing.T) {
 	}
 }
 
-// TestOldMemberComesLate: a cluster is created again under its old name. A node of the old one, which was added while it was
-// down, is rejected when it starts.
+// TestOldMemberComesLate: a cluster is created again under its old name. A node of the old one,
+// which was added while it was down, is rejected when it starts.
 func TestOldMemberComesLate(t *testing.T) { testbed.Virtually(t, testOldMemberComesLate) }
 
 func testOldMemberComesLate(t *testing.T) {
@@ -580,8 +584,8 @@ func testRolledBackDiskIsNamed(t *testing.T) {
 	}
 }
 
-// TestOnlyVoterPutBack: the only voter was restored from a copy. It still leads, and a learner with more entries takes nothing
-// from it. A recovery from the learner has everything.
+// TestOnlyVoterPutBack: the only voter was restored from a copy. It still leads, and a learner with
+// more entries takes nothing from it. A recovery from the learner has everything.
 func TestOnlyVoterPutBack(t *testing.T) { testbed.Virtually(t, testOnlyVoterPutBack) }
 
 func testOnlyVoterPutBack(t *testing.T) {
@@ -621,8 +625,9 @@ func testOnlyVoterPutBack(t *testing.T) {
 	}
 }
 
-// TestRunningCopyPutBack: a machine is restored from a copy of itself that was made while it ran. Only the leader knows what the node has
-// acknowledged since. It tells the node, which catches up, so that the entry outlives the leader.
+// TestRunningCopyPutBack: a machine is restored from a copy of itself that was made while it ran.
+// Only the leader knows what the node has acknowledged since. It tells the node, which catches up,
+// so that the entry outlives the leader.
 func TestRunningCopyPutBack(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -639,8 +644,8 @@ func TestRunningCopyPutBack(t *testing.T) {
 		o.putBack(back)
 		o.open(back)
 		o.everywhere("monday")
-		// Before it votes again, the node needs a report from each of the other voters. The entries can
-		// arrive before the leader's report, which has no event.
+		// Before it votes again, the node needs a report from each of the other voters. The entries
+		// can arrive before the leader's report, which has no event.
 		time.Sleep(time.Second)
 		o.close(leader.ID)
 		o.open(down)
@@ -651,7 +656,8 @@ func TestRunningCopyPutBack(t *testing.T) {
 	})
 }
 
-// TestSurvivorNamesExchangedDisks: the only node that kept its directory says why it does not count the others.
+// TestSurvivorNamesExchangedDisks: the only node that kept its directory says why it does not count
+// the others.
 func TestSurvivorNamesExchangedDisks(t *testing.T) {
 	testbed.Virtually(t, testSurvivorNamesExchangedDisks)
 }
@@ -671,8 +677,9 @@ func testSurvivorNamesExchangedDisks(t *testing.T) {
 	})
 }
 
-// TestFirstNodePutBack: a node restored from the time when it was the only member would lead alone. It stops when another node
-// reaches it, also if the copy was made in the run in which the others joined.
+// TestFirstNodePutBack: a node restored from the time when it was the only member would lead alone.
+// It stops when another node reaches it, also if the copy was made in the run in which the others
+// joined.
 func TestFirstNodePutBack(t *testing.T) {
 	for _, running := range []bool{false, true} {
 		testbed.RunVirtually(t, fmt.Sprint("copied while it runs=", running), func(t *testing.T) {
@@ -722,7 +729,8 @@ func testInitializeAfterImport(t *testing.T) {
 	}
 }
 
-// TestImportedClusterIsNew: like an initialized cluster, it gets an entry time although a member has never started.
+// TestImportedClusterIsNew: like an initialized cluster, it gets an entry time although a member
+// has never started.
 func TestImportedClusterIsNew(t *testing.T) { testbed.Virtually(t, testImportedClusterIsNew) }
 
 func testImportedClusterIsNew(t *testing.T) {

@@ -66,7 +66,8 @@ func (b *leadershipRecorder) stop(vote codec.Vote) {
 	})
 }
 
-// TestLeaderCallbacksAlternate transfers the leadership several times and checks the calls on every node.
+// TestLeaderCallbacksAlternate transfers the leadership several times and checks the calls on every
+// node.
 func TestLeaderCallbacksAlternate(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -104,7 +105,8 @@ func TestLeaderCallbacksAlternate(t *testing.T) {
 	})
 }
 
-// TestLeadershipEndsWhileStartRuns: the context of start is canceled at once, and stop is called after start has returned.
+// TestLeadershipEndsWhileStartRuns: the context of start is canceled at once, and stop is called
+// after start has returned.
 func TestLeadershipEndsWhileStartRuns(t *testing.T) {
 	testbed.Watched(t, testLeadershipEndsWhileStartRuns)
 }
@@ -136,7 +138,8 @@ func testLeadershipEndsWhileStartRuns(t *testing.T) {
 	end()
 }
 
-// TestLeadershipThatCameAndWentIsLeftOut: a leadership that begins and ends while a function runs gets no calls.
+// TestLeadershipThatCameAndWentIsLeftOut: a leadership that begins and ends while a function runs
+// gets no calls.
 func TestLeadershipThatCameAndWentIsLeftOut(t *testing.T) {
 	testbed.Watched(t, testLeadershipThatCameAndWentIsLeftOut)
 }
@@ -253,7 +256,8 @@ func TestCallbacksMayUseTheNode(t *testing.T) {
 	}
 }
 
-// TestCloseEndsWhatCallbacksWaitFor: callbacks may call the node without a deadline, while Close waits for them.
+// TestCloseEndsWhatCallbacksWaitFor: callbacks may call the node without a deadline, while Close
+// waits for them.
 func TestCloseEndsWhatCallbacksWaitFor(t *testing.T) {
 	t.Parallel()
 	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})

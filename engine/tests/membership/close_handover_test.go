@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestCloseHandsOver: elections by timeout are off, so there is a next leader only because the closed one transferred its
-// leadership. Callers get their result, or the name of the next leader.
+// TestCloseHandsOver: elections by timeout are off, so there is a next leader only because the
+// closed one transferred its leadership. Callers get their result, or the name of the next leader.
 func TestCloseHandsOver(t *testing.T) {
 	t.Parallel()
 	eachNetwork(t, func(t *testing.T, o testbed.Options) {
@@ -40,8 +40,8 @@ func TestCloseHandsOver(t *testing.T) {
 	})
 }
 
-// TestClosingAClusterTakesNoTimeout: all nodes are closed one after the other, leaders first. The last ones can't transfer
-// their leadership, and don't wait.
+// TestClosingAClusterTakesNoTimeout: all nodes are closed one after the other, leaders first. The
+// last ones can't transfer their leadership, and don't wait.
 func TestClosingAClusterTakesNoTimeout(t *testing.T) {
 	for _, voters := range []int{1, 2, 3, 5} {
 		testbed.Watched(t, func(t *testing.T) {
@@ -66,7 +66,8 @@ func TestClosingAClusterTakesNoTimeout(t *testing.T) {
 	}
 }
 
-// TestCloseWhileTheNextLeaderIsAwaited: CloseTimeout limits the wait, and callers learn the known outcome.
+// TestCloseWhileTheNextLeaderIsAwaited: CloseTimeout limits the wait, and callers learn the known
+// outcome.
 func TestCloseWhileTheNextLeaderIsAwaited(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {

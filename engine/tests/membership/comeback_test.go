@@ -23,8 +23,8 @@ func eachNetwork(t *testing.T, test func(t *testing.T, o testbed.Options)) {
 	testbed.RunVirtually(t, "tcp=true", func(t *testing.T) { test(t, testbed.Options{Nodes: 3, TCP: true}) })
 }
 
-// TestLeaderResumesAfterACleanRestart: all nodes are closed and opened again. The leader resumes without an election, unless
-// that is switched off.
+// TestLeaderResumesAfterACleanRestart: all nodes are closed and opened again. The leader resumes
+// without an election, unless that is switched off.
 func TestLeaderResumesAfterACleanRestart(t *testing.T) {
 	t.Parallel()
 	eachNetwork(t, func(t *testing.T, o testbed.Options) {
@@ -70,8 +70,8 @@ func TestLeaderResumesAfterACleanRestart(t *testing.T) {
 	})
 }
 
-// TestRestoredLeaderWaitsForAQuorum: a cleanly closed leader resumes without an election once a quorum has confirmed that it
-// has the newest entries.
+// TestRestoredLeaderWaitsForAQuorum: a cleanly closed leader resumes without an election once a
+// quorum has confirmed that it has the newest entries.
 func TestRestoredLeaderWaitsForAQuorum(t *testing.T) {
 	testbed.Virtually(t, testRestoredLeaderWaitsForAQuorum)
 }
@@ -102,7 +102,8 @@ func testRestoredLeaderWaitsForAQuorum(t *testing.T) {
 	}
 }
 
-// TestNodeThatMovesIsFoundAtItsNewAddress: it returns on another port with the same directory, and SetNode names the port.
+// TestNodeThatMovesIsFoundAtItsNewAddress: it returns on another port with the same directory, and
+// SetNode names the port.
 func TestNodeThatMovesIsFoundAtItsNewAddress(t *testing.T) {
 	t.Parallel()
 	for _, memory := range []bool{false, true} {
@@ -113,7 +114,8 @@ func TestNodeThatMovesIsFoundAtItsNewAddress(t *testing.T) {
 			id := c.Others(c.Leader().NodeID())[0]
 			old := c.Nodes[id].Addr()
 			if memory {
-				// A log in memory would not outlive the node: only the address changes, to that of another node.
+				// A log in memory would not outlive the node: only the address changes, to that of
+				// another node.
 				fourth := c.Add(4)
 				c.Change(engine.AddLearner(codec.Node{ID: 4, Address: "127.0.0.1:1"}))
 				c.Propose("y")
@@ -165,7 +167,8 @@ func TestNodeThatMovesIsFoundAtItsNewAddress(t *testing.T) {
 	}
 }
 
-// TestNodeWithAnEmptyDiskIsRefused: peers know its ID with another disk and reject it. Under a new ID they accept it.
+// TestNodeWithAnEmptyDiskIsRefused: peers know its ID with another disk and reject it. Under a new
+// ID they accept it.
 func TestNodeWithAnEmptyDiskIsRefused(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -215,7 +218,8 @@ func TestNodeWithAnEmptyDiskIsRefused(t *testing.T) {
 	})
 }
 
-// TestNewDiskUnderAnOldIDIsNamedAtOnce: every call that waits for such a node returns the error at once.
+// TestNewDiskUnderAnOldIDIsNamedAtOnce: every call that waits for such a node returns the error at
+// once.
 func TestNewDiskUnderAnOldIDIsNamedAtOnce(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -293,8 +297,8 @@ func TestAddingAMemberWhoseDiskWasExchanged(t *testing.T) {
 	})
 }
 
-// TestNodeThatLagsAcceptsALeaderItDoesNotKnow: all other nodes were replaced while it was away. lagging_test.go has
-// the same without TCP, and with many more unknown nodes.
+// TestNodeThatLagsAcceptsALeaderItDoesNotKnow: all other nodes were replaced while it was away.
+// lagging_test.go has the same without TCP, and with many more unknown nodes.
 func TestNodeThatLagsAcceptsALeaderItDoesNotKnow(t *testing.T) {
 	testbed.Virtually(t, testNodeThatLagsAcceptsALeaderItDoesNotKnow)
 }
@@ -327,8 +331,9 @@ func testNodeThatLagsAcceptsALeaderItDoesNotKnow(t *testing.T) {
 	c.Agree(4)
 }
 
-// TestPeerWithAnOlderCopyIsFilledUp: a directory is restored from a copy, so the peer lacks entries that it acknowledged. It
-// reports this, the leader emits an event and replicates the missing entries. With AllowLogReversion, the report isn't needed.
+// TestPeerWithAnOlderCopyIsFilledUp: a directory is restored from a copy, so the peer lacks entries
+// that it acknowledged. It reports this, the leader emits an event and replicates the missing
+// entries. With AllowLogReversion, the report isn't needed.
 func TestPeerWithAnOlderCopyIsFilledUp(t *testing.T) {
 	t.Parallel()
 	for _, always := range []bool{false, true} {
@@ -387,8 +392,8 @@ func oldCopies(t *testing.T, nodes ...*engine.Raft) <-chan engine.DiskWentBack {
 	return told
 }
 
-// awaitOldCopy waits until any of a node's peers notices its old copy. Not all do: who hears the node first tells it, and it may have caught
-// up before another one hears it.
+// awaitOldCopy waits until any of a node's peers notices its old copy. Not all do: who hears the
+// node first tells it, and it may have caught up before another one hears it.
 func awaitOldCopy(t *testing.T, told <-chan engine.DiskWentBack, id engine.NodeID) {
 	t.Helper()
 	select {
@@ -429,8 +434,8 @@ func copyDir(t *testing.T, from, to string) {
 	}
 }
 
-// TestMemberWithANewDiskIsToldSo as soon as a peer has rejected it, instead of being told to initialize, also if the program
-// calls Initialize at each start.
+// TestMemberWithANewDiskIsToldSo as soon as a peer has rejected it, instead of being told to
+// initialize, also if the program calls Initialize at each start.
 func TestMemberWithANewDiskIsToldSo(t *testing.T) {
 	for _, initializes := range []bool{false, true} {
 		testbed.RunVirtually(t, fmt.Sprint("initializes=", initializes), func(t *testing.T) {

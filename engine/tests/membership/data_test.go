@@ -26,7 +26,8 @@ func awaitData(c *testbed.Cluster, of codec.NodeID, want string) {
 
 func withData(cfg *engine.Config) { cfg.MemberData = fmt.Sprint("name ", cfg.NodeID) }
 
-// TestMemberData: it reaches all nodes and their errors, follows the configuration, and outlasts other changes and snapshots.
+// TestMemberData: it reaches all nodes and their errors, follows the configuration, and outlasts
+// other changes and snapshots.
 func TestMemberData(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -68,7 +69,8 @@ func memberOf(r *engine.Raft, id codec.NodeID) engine.Node {
 	return n
 }
 
-// TestMemberDataWaitsForTheLevel: one older node keeps it out of the membership, however it is set, and can't return afterwards.
+// TestMemberDataWaitsForTheLevel: one older node keeps it out of the membership, however it is set,
+// and can't return afterwards.
 func TestMemberDataWaitsForTheLevel(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -234,7 +236,8 @@ func TestOnLeaderChangeWaitsForData(t *testing.T) {
 	})
 }
 
-// TestOnLeaderChangeNamesALeaderWithoutData: the wait is bounded, and the old leader's job ends before it.
+// TestOnLeaderChangeNamesALeaderWithoutData: the wait is bounded, and the old leader's job ends
+// before it.
 func TestOnLeaderChangeNamesALeaderWithoutData(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestNodeOfAClusterOfItsOwnIsNotAdded: the call returns the error at once, and both clusters keep their leaders.
+// TestNodeOfAClusterOfItsOwnIsNotAdded: the call returns the error at once, and both clusters keep
+// their leaders.
 func TestNodeOfAClusterOfItsOwnIsNotAdded(t *testing.T) {
 	for _, others := range []int{0, 1} { // beside it in its cluster
 		eachNetwork(t, func(t *testing.T, o testbed.Options) {
@@ -28,7 +29,8 @@ func TestNodeOfAClusterOfItsOwnIsNotAdded(t *testing.T) {
 	}
 }
 
-// refusesAnothers makes the leader add node 4, which belongs to a cluster with this many others, and checks the state of both.
+// refusesAnothers makes the leader add node 4, which belongs to a cluster with this many others,
+// and checks the state of both.
 func refusesAnothers(c *testbed.Cluster, others int) {
 	c.T.Helper()
 	t, leader := c.T, c.Leader()
@@ -67,7 +69,8 @@ func refusesAnothers(c *testbed.Cluster, others int) {
 	}
 }
 
-// TestLearnerOfAnotherCluster receives nothing from any leader. Nothing waits for a learner, so it remains one until it is removed.
+// TestLearnerOfAnotherCluster receives nothing from any leader. Nothing waits for a learner, so it
+// remains one until it is removed.
 func TestLearnerOfAnotherCluster(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
@@ -102,8 +105,8 @@ func TestLearnerOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// TestFoundingOutlivesThePurgeOfTheFirstEntry: nodes still recognize their cluster after a purge and a restart, also a member
-// that never had the first entry.
+// TestFoundingOutlivesThePurgeOfTheFirstEntry: nodes still recognize their cluster after a purge
+// and a restart, also a member that never had the first entry.
 func TestFoundingOutlivesThePurgeOfTheFirstEntry(t *testing.T) {
 	t.Parallel()
 	for name, leads := range map[string]engine.NodeID{"a first member leads": 1, "one that came by a snapshot leads": 9} {
@@ -244,8 +247,8 @@ func TestMistakesOfTheFirstHour(t *testing.T) {
 	}
 }
 
-// TestInitializeAsksThePeers: a late node that is initialized with another membership than its peers returns an error, and
-// follows them. With the same membership it joins them.
+// TestInitializeAsksThePeers: a late node that is initialized with another membership than its
+// peers returns an error, and follows them. With the same membership it joins them.
 func TestInitializeAsksThePeers(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, o testbed.Options) {
 		o.Memory = true
@@ -288,8 +291,9 @@ func TestInitializeWithoutThePeers(t *testing.T) {
 	})
 }
 
-// TestFirstNodeLosesItsDiskInAClusterThatHasGrown: it is started as the first time, with a membership of itself alone. The other member finds
-// and refuses it, so it doesn't begin a second cluster.
+// TestFirstNodeLosesItsDiskInAClusterThatHasGrown: it is started as the first time, with a
+// membership of itself alone. The other member finds and refuses it, so it doesn't begin a second
+// cluster.
 func TestFirstNodeLosesItsDiskInAClusterThatHasGrown(t *testing.T) {
 	testbed.Virtually(t, testFirstNodeLosesItsDiskInAClusterThatHasGrown)
 }

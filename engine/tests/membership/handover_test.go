@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestWhatTheNextLeaderCommitsIsAnswered: only the target of a transfer has an entry durably. As the next leader it commits the
-// entry, and the caller at the old leader gets the result.
+// TestWhatTheNextLeaderCommitsIsAnswered: only the target of a transfer has an entry durably. As
+// the next leader it commits the entry, and the caller at the old leader gets the result.
 func TestWhatTheNextLeaderCommitsIsAnswered(t *testing.T) {
 	t.Parallel()
 	for _, tcp := range []bool{false, true} {
@@ -56,9 +56,9 @@ func TestWhatTheNextLeaderCommitsIsAnswered(t *testing.T) {
 	}
 }
 
-// TestWhatNoNextLeaderHasIsUnknown: a leader is cut off during a transfer. It answers entries that only its own log has when
-// they are overwritten, or when the time is over. The test runs in a synctest bubble, since a starved leader would give up the
-// transfer first.
+// TestWhatNoNextLeaderHasIsUnknown: a leader is cut off during a transfer. It answers entries that
+// only its own log has when they are overwritten, or when the time is over. The test runs in a
+// synctest bubble, since a starved leader would give up the transfer first.
 func TestWhatNoNextLeaderHasIsUnknown(t *testing.T) {
 	for _, heal := range []bool{true, false} {
 		t.Run(fmt.Sprint("heal=", heal), func(t *testing.T) {
@@ -111,7 +111,8 @@ func noNextLeader(t *testing.T, heal bool) {
 	c.Agree(3)
 }
 
-// TestLeaderThatCanApplyNothingAnswersWhenItLeaves: it waits for a snapshot, which it never gets once it is removed.
+// TestLeaderThatCanApplyNothingAnswersWhenItLeaves: it waits for a snapshot, which it never gets
+// once it is removed.
 func TestLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
 	testbed.Virtually(t, testLeaderThatCanApplyNothingAnswersWhenItLeaves)
 }
@@ -164,8 +165,8 @@ func testLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
 	}
 }
 
-// TestForwardedProposalsOutlastATransfer: they wait like those of the leader's own callers, and the next leader accepts them,
-// whichever node forwarded them.
+// TestForwardedProposalsOutlastATransfer: they wait like those of the leader's own callers, and the
+// next leader accepts them, whichever node forwarded them.
 func TestForwardedProposalsOutlastATransfer(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {

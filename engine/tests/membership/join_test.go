@@ -138,7 +138,8 @@ func (j *joining) await() {
 	}
 }
 
-// TestJoin: the same start forms a cluster, brings nodes back, adds new ones, and replaces one that lost its disk under load.
+// TestJoin: the same start forms a cluster, brings nodes back, adds new ones, and replaces one that
+// lost its disk under load.
 func TestJoin(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		j := newJoining(t, 5, 3)
@@ -173,8 +174,9 @@ func TestJoin(t *testing.T) {
 	})
 }
 
-// TestJoinWithoutAFixedAddress: a node that lost its disk moves again before it is a voter, and its leader is restarted meanwhile. It
-// still takes its old place, whether it had received the log at the first address or not.
+// TestJoinWithoutAFixedAddress: a node that lost its disk moves again before it is a voter, and its
+// leader is restarted meanwhile. It still takes its old place, whether it had received the log at
+// the first address or not.
 func TestJoinWithoutAFixedAddress(t *testing.T) {
 	t.Parallel()
 	for _, reached := range []bool{false, true} {
@@ -235,7 +237,8 @@ func (j *joining) change(changes ...engine.Change) {
 	})
 }
 
-// TestJoinWithNewAddresses: after a full restart at other addresses, the members find each other by Join.
+// TestJoinWithNewAddresses: after a full restart at other addresses, the members find each other by
+// Join.
 func TestJoinWithNewAddresses(t *testing.T) {
 	t.Parallel()
 	for name, move := range map[string]func(t *testing.T, old []string) []string{
@@ -267,8 +270,8 @@ func TestJoinWithNewAddresses(t *testing.T) {
 	}
 }
 
-// TestJoinWithOneCertificate: all nodes may have the same one, which names only the cluster. A node with that of another authority
-// gets no place.
+// TestJoinWithOneCertificate: all nodes may have the same one, which names only the cluster. A node
+// with that of another authority gets no place.
 func TestJoinWithOneCertificate(t *testing.T) { testbed.Virtually(t, testJoinWithOneCertificate) }
 
 func testJoinWithOneCertificate(t *testing.T) {
@@ -301,7 +304,8 @@ func testJoinWithOneCertificate(t *testing.T) {
 	}
 }
 
-// TestJoinAfterTheOthersMoved: the first node to create the cluster finds the other ones, though they have moved since they agreed.
+// TestJoinAfterTheOthersMoved: the first node to create the cluster finds the other ones, though
+// they have moved since they agreed.
 func TestJoinAfterTheOthersMoved(t *testing.T) { testbed.Virtually(t, testJoinAfterTheOthersMoved) }
 
 func testJoinAfterTheOthersMoved(t *testing.T) {
@@ -319,8 +323,8 @@ func testJoinAfterTheOthersMoved(t *testing.T) {
 	j.await()
 }
 
-// TestJoinBeforeItIsReached: a node may move after the leader has added it, and is reached at the new address. If it is removed
-// instead, it does not join again.
+// TestJoinBeforeItIsReached: a node may move after the leader has added it, and is reached at the
+// new address. If it is removed instead, it does not join again.
 func TestJoinBeforeItIsReached(t *testing.T) { testbed.Virtually(t, testJoinBeforeItIsReached) }
 
 func testJoinBeforeItIsReached(t *testing.T) {
@@ -352,8 +356,8 @@ func testJoinBeforeItIsReached(t *testing.T) {
 	}
 }
 
-// TestJoinAfterAnotherCluster: a node was added to a cluster that is gone, and received nothing there. The next cluster of that name
-// doesn't say that it was removed.
+// TestJoinAfterAnotherCluster: a node was added to a cluster that is gone, and received nothing
+// there. The next cluster of that name doesn't say that it was removed.
 func TestJoinAfterAnotherCluster(t *testing.T) { testbed.Virtually(t, testJoinAfterAnotherCluster) }
 
 func testJoinAfterAnotherCluster(t *testing.T) {
@@ -432,8 +436,8 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestJoinAfterAddressIsCorrected: nodes that were given the same address form no cluster, or join none, until it is corrected. Each one
-// says so.
+// TestJoinAfterAddressIsCorrected: nodes that were given the same address form no cluster, or join
+// none, until it is corrected. Each one says so.
 func TestJoinAfterAddressIsCorrected(t *testing.T) {
 	testbed.Virtually(t, testJoinAfterAddressIsCorrected)
 }
@@ -482,8 +486,8 @@ func testCallsWhileANodeJoins(t *testing.T) {
 	}
 }
 
-// TestJoinByOneName: all nodes know one address. The node there loses its disk: it begins no cluster of its own, but joins the one that looks
-// for it.
+// TestJoinByOneName: all nodes know one address. The node there loses its disk: it begins no
+// cluster of its own, but joins the one that looks for it.
 func TestJoinByOneName(t *testing.T) { testbed.Virtually(t, testJoinByOneName) }
 
 func testJoinByOneName(t *testing.T) {
@@ -501,8 +505,8 @@ func testJoinByOneName(t *testing.T) {
 	j.await()
 }
 
-// TestHostsJoin: hosts form the groups that they open, and one without its disk gets back those that it had. A group may be on some of
-// them only, and a host may return to one that it has left.
+// TestHostsJoin: hosts form the groups that they open, and one without its disk gets back those
+// that it had. A group may be on some of them only, and a host may return to one that it has left.
 func TestHostsJoin(t *testing.T) { testbed.Virtually(t, testHostsJoin) }
 
 func testHostsJoin(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestHungLeaderStepsAsideWhileOthersRead: reads send heartbeats, which must not postpone the leader's checks between heartbeats.
+// TestHungLeaderStepsAsideWhileOthersRead: reads send heartbeats, which must not postpone the
+// leader's checks between heartbeats.
 func TestHungLeaderStepsAsideWhileOthersRead(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		hangs := map[codec.NodeID]*atomic.Pointer[chan struct{}]{1: {}, 2: {}, 3: {}}

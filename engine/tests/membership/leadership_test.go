@@ -18,7 +18,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// TestTransferUnderLoadLosesNothing transfers the leadership to each node by name, and to the best one, while clients write.
+// TestTransferUnderLoadLosesNothing transfers the leadership to each node by name, and to the best
+// one, while clients write.
 func TestTransferUnderLoadLosesNothing(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -50,7 +51,8 @@ func TestTransferUnderLoadLosesNothing(t *testing.T) {
 	})
 }
 
-// TestProposalsWaitForTheNextLeader: proposals that wait during a transfer get the name of the next leader.
+// TestProposalsWaitForTheNextLeader: proposals that wait during a transfer get the name of the next
+// leader.
 func TestProposalsWaitForTheNextLeader(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -102,7 +104,8 @@ func TestProposalsWaitForTheNextLeader(t *testing.T) {
 	})
 }
 
-// TestTransferThatFails: a dead target that lacks entries delays nothing, and the leader keeps its leadership.
+// TestTransferThatFails: a dead target that lacks entries delays nothing, and the leader keeps its
+// leadership.
 func TestTransferThatFails(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -216,7 +219,8 @@ func TestElectionsCanBeSwitchedOff(t *testing.T) {
 	})
 }
 
-// TestLeaderWhoseProcessEnds: the others don't wait for the election timeout, except with reads by lease.
+// TestLeaderWhoseProcessEnds: the others don't wait for the election timeout, except with reads by
+// lease.
 func TestLeaderWhoseProcessEnds(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
@@ -248,8 +252,9 @@ func TestLeaderWhoseProcessEnds(t *testing.T) {
 	}
 }
 
-// TestForgottenLeaderIsFollowedAgain: a follower that forgets a live leader follows it again. One whose leader is cut off can
-// lead at once, with the vote of another that forgets it, too. Elections by timeout are off.
+// TestForgottenLeaderIsFollowedAgain: a follower that forgets a live leader follows it again. One
+// whose leader is cut off can lead at once, with the vote of another that forgets it, too.
+// Elections by timeout are off.
 func TestForgottenLeaderIsFollowedAgain(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -303,7 +308,8 @@ func quieten(c *testbed.Cluster, t *testing.T, leader *engine.Raft) {
 	})
 }
 
-// TestHeartbeatsCanBeSwitchedOff: without heartbeats and writes a leader is deposed, unless it is told to send some.
+// TestHeartbeatsCanBeSwitchedOff: without heartbeats and writes a leader is deposed, unless it is
+// told to send some.
 func TestHeartbeatsCanBeSwitchedOff(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -387,7 +393,8 @@ func TestLeaderWhoseDiskStallsStepsDown(t *testing.T) {
 	})
 }
 
-// TestLeadershipMovesToThePreferredNode: the leader transfers its leadership to a node with a higher priority.
+// TestLeadershipMovesToThePreferredNode: the leader transfers its leadership to a node with a
+// higher priority.
 func TestLeadershipMovesToThePreferredNode(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -402,7 +409,8 @@ func TestLeadershipMovesToThePreferredNode(t *testing.T) {
 	})
 }
 
-// hangingMachine is a register that applies nothing from when hang is set until that channel is closed.
+// hangingMachine is a register that applies nothing from when hang is set until that channel is
+// closed.
 type hangingMachine struct {
 	*testbed.Register
 	hang *atomic.Pointer[chan struct{}]
@@ -415,8 +423,8 @@ func (m hangingMachine) Apply(entries []engine.Entry, results []engine.Result) e
 	return m.Register.Apply(entries, results)
 }
 
-// TestLeaderWhoseStateMachineHangs: another node takes over and answers once the leader's state machine has done nothing for
-// DiskStallTimeout.
+// TestLeaderWhoseStateMachineHangs: another node takes over and answers once the leader's state
+// machine has done nothing for DiskStallTimeout.
 func TestLeaderWhoseStateMachineHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hangs := map[codec.NodeID]*atomic.Pointer[chan struct{}]{1: {}, 2: {}, 3: {}}
@@ -444,7 +452,8 @@ func TestLeaderWhoseStateMachineHangs(t *testing.T) {
 	})
 }
 
-// TestLeaderOfBeforeTheRestart: a restarted node returns the leader that its log names only after hearing it.
+// TestLeaderOfBeforeTheRestart: a restarted node returns the leader that its log names only after
+// hearing it.
 func TestLeaderOfBeforeTheRestart(t *testing.T) { testbed.Virtually(t, testLeaderOfBeforeTheRestart) }
 
 func testLeaderOfBeforeTheRestart(t *testing.T) {

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLevelOfACluster: one node with ProtocolLevel 1 keeps the cluster at that level. Once it is lifted, the time in entries raises
-// the level, which outlasts a change of the membership and a restart, and keeps such a node out.
+// TestLevelOfACluster: one node with ProtocolLevel 1 keeps the cluster at that level. Once it is
+// lifted, the time in entries raises the level, which outlasts a change of the membership and a
+// restart, and keeps such a node out.
 func TestLevelOfACluster(t *testing.T) { testbed.Virtually(t, testLevelOfACluster) }
 
 func testLevelOfACluster(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLimitsDifferWhileTheyAreChanged: limits apply to proposals at a node. Entries in another node's log always get through,
-// also to a node that returns.
+// TestLimitsDifferWhileTheyAreChanged: limits apply to proposals at a node. Entries in another
+// node's log always get through, also to a node that returns.
 func TestLimitsDifferWhileTheyAreChanged(t *testing.T) {
 	testbed.Virtually(t, testLimitsDifferWhileTheyAreChanged)
 }

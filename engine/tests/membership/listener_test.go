@@ -144,7 +144,8 @@ func TestJoinAndTLSOverConnectionsOfTheProgram(t *testing.T) {
 	})
 }
 
-// TestFastFailoverOverConnectionsOfTheProgram: a refused connection shows that the leader has ended.
+// TestFastFailoverOverConnectionsOfTheProgram: a refused connection shows that the leader has
+// ended.
 func TestFastFailoverOverConnectionsOfTheProgram(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -167,7 +168,8 @@ func TestFastFailoverOverConnectionsOfTheProgram(t *testing.T) {
 	})
 }
 
-// TestRepairKeepsTheListener: a node asks the others before it repairs itself, on a transport that it then closes.
+// TestRepairKeepsTheListener: a node asks the others before it repairs itself, on a transport that
+// it then closes.
 func TestRepairKeepsTheListener(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		j, _ := onPipes(t, func(cfg *engine.Config) { cfg.Insecure = true })

@@ -29,8 +29,8 @@ func (w *whereabouts) put(id codec.NodeID, address string) {
 	w.at[id] = address
 }
 
-// TestAllNodesAtNewAddresses: with PeerAddress the nodes elect a leader, which corrects the membership; from then on they don't
-// need it. It is enough if one node has it.
+// TestAllNodesAtNewAddresses: with PeerAddress the nodes elect a leader, which corrects the
+// membership; from then on they don't need it. It is enough if one node has it.
 func TestAllNodesAtNewAddresses(t *testing.T) {
 	t.Parallel()
 	for _, knowing := range []codec.NodeID{1, 3} {
@@ -72,8 +72,8 @@ func TestAllNodesAtNewAddresses(t *testing.T) {
 	}
 }
 
-// TestPeerAddressThatDoesNotHelp: whatever the function does, peers are found at their addresses in the membership, and Close
-// does not wait for it.
+// TestPeerAddressThatDoesNotHelp: whatever the function does, peers are found at their addresses in
+// the membership, and Close does not wait for it.
 func TestPeerAddressThatDoesNotHelp(t *testing.T) {
 	t.Parallel()
 	for what, ask := range map[string]func(call context.Context, testEnded <-chan struct{}) string{

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestEmptyLogBesideOldSnapshots: the volume of the log is not mounted, but that of the snapshots is. The only member must not
-// lead with an old state. With the volume it has everything again; without it, a new cluster can be created from the snapshot.
+// TestEmptyLogBesideOldSnapshots: the volume of the log is not mounted, but that of the snapshots
+// is. The only member must not lead with an old state. With the volume it has everything again;
+// without it, a new cluster can be created from the snapshot.
 func TestEmptyLogBesideOldSnapshots(t *testing.T) {
 	t.Parallel()
 	snapshots := filepath.Join(t.TempDir(), "snapshots")
@@ -66,8 +67,8 @@ func TestEmptyLogBesideOldSnapshots(t *testing.T) {
 	}
 }
 
-// TestImportForTheMembersOfAnotherCluster: a program may import with the membership that it read from the old cluster,
-// including the incarnations there.
+// TestImportForTheMembersOfAnotherCluster: a program may import with the membership that it read
+// from the old cluster, including the incarnations there.
 func TestImportForTheMembersOfAnotherCluster(t *testing.T) {
 	testbed.Virtually(t, testImportForTheMembersOfAnotherCluster)
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// settled waits until the running nodes among these have a committed membership with one config and these voters.
+// settled waits until the running nodes among these have a committed membership with one config and
+// these voters.
 func settled(c *testbed.Cluster, ids []codec.NodeID, voters ...codec.NodeID) {
 	c.T.Helper()
 	for _, id := range ids {
@@ -29,8 +30,8 @@ func settled(c *testbed.Cluster, ids []codec.NodeID, voters ...codec.NodeID) {
 	}
 }
 
-// TestClusterGrowsAndShrinks changes a cluster of one node to three voters and a learner, and back to another single node, by
-// each kind of edit, with entries in between.
+// TestClusterGrowsAndShrinks changes a cluster of one node to three voters and a learner, and back
+// to another single node, by each kind of edit, with entries in between.
 func TestClusterGrowsAndShrinks(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -137,7 +138,8 @@ func startLoad(c *testbed.Cluster, clients int) *load {
 	return l
 }
 
-// put proposes until the answer is final, beginning with the node at a position, and returns the last position.
+// put proposes until the answer is final, beginning with the node at a position, and returns the
+// last position.
 func (l *load) put(ctx context.Context, at int, data string) int {
 	for ctx.Err() == nil {
 		_, err := l.nodes[at].Propose(ctx, []byte(data))
@@ -169,8 +171,8 @@ func (l *load) put(ctx context.Context, at int, data string) int {
 			named = slices.IndexFunc(l.nodes, func(n *engine.Raft) bool { return n.NodeID() == elsewhere.Leader.ID })
 		}
 		if at = named; named < 0 {
-			// Nobody leads that this one knows of, and another one may name one that leads no more: try any, once it knows
-			// of a leader or has had some time for it.
+			// Nobody leads that this one knows of, and another one may name one that leads no more:
+			// try any, once it knows of a leader or has had some time for it.
 			at = rand.IntN(len(l.nodes))
 			soon, cancel := context.WithTimeout(ctx, 5*time.Millisecond)
 			_, _ = l.nodes[at].WaitLeader(soon)
@@ -216,7 +218,8 @@ func (l *load) stop() {
 	l.running.Wait()
 }
 
-// check proposes one more entry, then expects each acknowledged write once on every running node, and no write twice.
+// check proposes one more entry, then expects each acknowledged write once on every running node,
+// and no write twice.
 func (l *load) check() {
 	t := l.c.T
 	t.Helper()
@@ -249,7 +252,8 @@ func (l *load) check() {
 	}
 }
 
-// TestNewVoterAtACorrectedAddress: a call that added a voter at a wrong address succeeds with the right one.
+// TestNewVoterAtACorrectedAddress: a call that added a voter at a wrong address succeeds with the
+// right one.
 func TestNewVoterAtACorrectedAddress(t *testing.T) {
 	testbed.Virtually(t, testNewVoterAtACorrectedAddress)
 }
@@ -275,8 +279,8 @@ func testNewVoterAtACorrectedAddress(t *testing.T) {
 	settled(c, []codec.NodeID{1, 2}, 1, 2)
 }
 
-// TestNewVoterIsStaged: a node that can't be reached becomes a learner, not a voter, and the error says so. Repeated once the
-// node is there, the call succeeds.
+// TestNewVoterIsStaged: a node that can't be reached becomes a learner, not a voter, and the error
+// says so. Repeated once the node is there, the call succeeds.
 func TestNewVoterIsStaged(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -353,7 +357,8 @@ func TestLearnerIsPromotedByItself(t *testing.T) {
 	})
 }
 
-// TestChangeWhoseContextEnds: the leader is cut off, so the change is appended but can't be committed.
+// TestChangeWhoseContextEnds: the leader is cut off, so the change is appended but can't be
+// committed.
 func TestChangeWhoseContextEnds(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {

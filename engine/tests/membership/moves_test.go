@@ -24,7 +24,8 @@ func move(c *testbed.Cluster, id codec.NodeID) {
 }
 
 // meet lets all nodes note each other's addresses, since a leader corrects only the address of a
-// member that it has reached at the old one. Nodes do that at once after a change of the membership.
+// member that it has reached at the old one. Nodes do that at once after a change of the
+// membership.
 func meet(c *testbed.Cluster) {
 	c.T.Helper()
 	c.AwaitConnections()
@@ -61,8 +62,8 @@ func named(c *testbed.Cluster) {
 	}
 }
 
-// TestNodesMoveOneByOne: each node returns at a new address once the previous one is ready, as in a rolling restart of
-// containers. No call tells the cluster.
+// TestNodesMoveOneByOne: each node returns at a new address once the previous one is ready, as in a
+// rolling restart of containers. No call tells the cluster.
 func TestNodesMoveOneByOne(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {
@@ -90,7 +91,8 @@ func TestNodesMoveOneByOne(t *testing.T) {
 	}
 }
 
-// TestOnlyMemberMoves: it has no peers to find, and corrects its address in the membership before others join.
+// TestOnlyMemberMoves: it has no peers to find, and corrects its address in the membership before
+// others join.
 func TestOnlyMemberMoves(t *testing.T) { testbed.Virtually(t, testOnlyMemberMoves) }
 
 func testOnlyMemberMoves(t *testing.T) {
@@ -100,8 +102,8 @@ func testOnlyMemberMoves(t *testing.T) {
 	named(c)
 }
 
-// TestNodeAndLeaderMissedEachOther: a node that was away while the leader moved returns at a new address itself. A third node
-// knows both.
+// TestNodeAndLeaderMissedEachOther: a node that was away while the leader moved returns at a new
+// address itself. A third node knows both.
 func TestNodeAndLeaderMissedEachOther(t *testing.T) {
 	testbed.Virtually(t, testNodeAndLeaderMissedEachOther)
 }

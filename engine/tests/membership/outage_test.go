@@ -125,7 +125,8 @@ func TestNilChangeIsRefused(t *testing.T) {
 	}
 }
 
-// A member that lost its disk before any change of membership wrote incarnations down, and one that never met it.
+// A member that lost its disk before any change of membership wrote incarnations down, and one that
+// never met it.
 func TestWipedNodeIsRefusedByOneThatNeverMetIt(t *testing.T) {
 	testbed.Virtually(t, testWipedNodeIsRefusedByOneThatNeverMetIt)
 }

@@ -47,7 +47,8 @@ func TestForeignDirectory(t *testing.T) {
 	}
 }
 
-// TestPlantedLinks: a symbolic link in the data directory, under any name that a node uses, never makes it write elsewhere.
+// TestPlantedLinks: a symbolic link in the data directory, under any name that a node uses, never
+// makes it write elsewhere.
 func TestPlantedLinks(t *testing.T) {
 	for _, backend := range []wal.Backend{wal.BackendDirect, wal.BackendTidwall} {
 		used := t.TempDir()
@@ -83,7 +84,8 @@ func TestPlantedLinks(t *testing.T) {
 	}
 }
 
-// TestDirectoryBehindALink: the data directory may be reached by a link, such as to a mounted volume.
+// TestDirectoryBehindALink: the data directory may be reached by a link, such as to a mounted
+// volume.
 func TestDirectoryBehindALink(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "data")
 	if err := os.Symlink(t.TempDir(), link); err != nil {
@@ -96,7 +98,8 @@ func TestDirectoryBehindALink(t *testing.T) {
 	}
 }
 
-// TestLooseFilesAreTold: the node warns of a data directory that others can write, and of a private key that others can read.
+// TestLooseFilesAreTold: the node warns of a data directory that others can write, and of a private
+// key that others can read.
 func TestLooseFilesAreTold(t *testing.T) {
 	dir, secure := t.TempDir(), certified(t, 1, authority(t, "one"))
 	for _, c := range []struct {

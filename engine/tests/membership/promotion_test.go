@@ -20,7 +20,8 @@ func changeWithin(t *testing.T, d time.Duration, leader *engine.Raft, changes ..
 	}
 }
 
-// The second voter is part of every quorum. Its backlog fits into the window, and takes 6 s on its link.
+// The second voter is part of every quorum. Its backlog fits into the window, and takes 6 s on its
+// link.
 func TestNewVoterDelaysNoCommit(t *testing.T) {
 	for _, way := range []string{"new", "promotes itself", "old learner", "old learner that was cut off"} {
 		for _, writeBytes := range []int{10, 25_000} { // the latter take half of the link

@@ -22,7 +22,8 @@ func withQuorum(o testbed.Options, nodes int, q codec.QuorumSystem) testbed.Opti
 	return o
 }
 
-// TestEvenClusterWithUnequalQuorums: of four nodes three elect and two commit, so writes continue after the loss of two.
+// TestEvenClusterWithUnequalQuorums: of four nodes three elect and two commit, so writes continue
+// after the loss of two.
 func TestEvenClusterWithUnequalQuorums(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -45,8 +46,8 @@ func TestEvenClusterWithUnequalQuorums(t *testing.T) {
 	})
 }
 
-// TestHierarchicalQuorumSpansGroups: of three groups with two voters each, two groups commit with one voter each, and elect
-// with both. A whole group may be lost, and each commit is in two groups.
+// TestHierarchicalQuorumSpansGroups: of three groups with two voters each, two groups commit with
+// one voter each, and elect with both. A whole group may be lost, and each commit is in two groups.
 func TestHierarchicalQuorumSpansGroups(t *testing.T) {
 	t.Parallel()
 	group := func(a, b codec.NodeID) codec.QuorumGroup {
@@ -86,7 +87,8 @@ func TestHierarchicalQuorumSpansGroups(t *testing.T) {
 	})
 }
 
-// TestQuorumSystemIsChangedLikeAnything changes a cluster of three to each kind of quorum system, together with its voters.
+// TestQuorumSystemIsChangedLikeAnything changes a cluster of three to each kind of quorum system,
+// together with its voters.
 func TestQuorumSystemIsChangedLikeAnything(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -135,8 +137,8 @@ func TestQuorumSystemIsChangedLikeAnything(t *testing.T) {
 	})
 }
 
-// TestJointMembershipIsFinishedByTheNextLeader: the leader dies once its joint membership has reached the old voters but not
-// the new ones, so it can't be committed yet.
+// TestJointMembershipIsFinishedByTheNextLeader: the leader dies once its joint membership has
+// reached the old voters but not the new ones, so it can't be committed yet.
 func TestJointMembershipIsFinishedByTheNextLeader(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -146,7 +148,8 @@ func TestJointMembershipIsFinishedByTheNextLeader(t *testing.T) {
 		c.Change(engine.AddLearner(fourth), engine.AddLearner(fifth))
 		c.Propose("0")
 		leader := c.Leader()
-		// The leader writes down whose disks these are: an entry of its own, which must not meet the cut below.
+		// The leader writes down whose disks these are: an entry of its own, which must not meet
+		// the cut below.
 		c.AwaitMembership(leader.NodeID(), "to name the disk of each", func(m engine.EffectiveMembership) bool {
 			return m.Committed && !slices.ContainsFunc(m.Nodes, func(n codec.Node) bool { return n.Incarnation.IsZero() })
 		})
@@ -184,7 +187,8 @@ func TestJointMembershipIsFinishedByTheNextLeader(t *testing.T) {
 	})
 }
 
-// TestRemovedLeaderHandsOver: it transfers its leadership. Elections by timeout are off, so there would be no other leader.
+// TestRemovedLeaderHandsOver: it transfers its leadership. Elections by timeout are off, so there
+// would be no other leader.
 func TestRemovedLeaderHandsOver(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestRemovedNodeIsTold whether it was running or not, while it runs and when it is opened again. It forgets the removal when
-// it is added again.
+// TestRemovedNodeIsTold whether it was running or not, while it runs and when it is opened again.
+// It forgets the removal when it is added again.
 func TestRemovedNodeIsTold(t *testing.T) {
 	t.Parallel()
 	for _, nodes := range []int{2, 3} {
@@ -31,7 +31,8 @@ func TestRemovedNodeIsTold(t *testing.T) {
 	}
 }
 
-// TestRemovedLeaderIsTold, though it has committed its removal itself, and learns nothing new from the others.
+// TestRemovedLeaderIsTold, though it has committed its removal itself, and learns nothing new from
+// the others.
 func TestRemovedLeaderIsTold(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
@@ -89,8 +90,9 @@ func testRemovedNode(t *testing.T, c *testbed.Cluster, id engine.NodeID, away bo
 	c.Agree(2)
 }
 
-// TestClientsWhileNodesAreRemoved: as while a node is closed, every write through a node that stays succeeds, and one through the
-// removed node succeeds or is known to have done nothing and to be repeated elsewhere. None waits for an election timeout.
+// TestClientsWhileNodesAreRemoved: as while a node is closed, every write through a node that stays
+// succeeds, and one through the removed node succeeds or is known to have done nothing and to be
+// repeated elsewhere. None waits for an election timeout.
 func TestClientsWhileNodesAreRemoved(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprintf("leads=%v", leads), func(t *testing.T) {

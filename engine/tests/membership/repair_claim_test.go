@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// TestDataVolumeIsMountedLate: a node has joined in the bare mount point, and has taken a snapshot. After
-// the mount, the old log must not start from that.
+// TestDataVolumeIsMountedLate: a node has joined in the bare mount point, and has taken a snapshot.
+// After the mount, the old log must not start from that.
 func TestDataVolumeIsMountedLate(t *testing.T) {
 	testbed.Virtually(t, testDataVolumeIsMountedLate)
 }
@@ -57,8 +57,8 @@ func testDataVolumeIsMountedLate(t *testing.T) {
 	j.await()
 }
 
-// TestClaimIsOutOfDate: a version before 0.5 leaves the claim alone when it replaces the log. The node keeps
-// its ID, and a directory that has only a claim counts as empty.
+// TestClaimIsOutOfDate: a version before 0.5 leaves the claim alone when it replaces the log. The
+// node keeps its ID, and a directory that has only a claim counts as empty.
 func TestClaimIsOutOfDate(t *testing.T) { testbed.Virtually(t, testClaimIsOutOfDate) }
 
 func testClaimIsOutOfDate(t *testing.T) {

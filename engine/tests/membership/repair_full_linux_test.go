@@ -33,8 +33,8 @@ func mountSmall(t *testing.T, dir string) {
 	t.Cleanup(func() { must(t, loopdisk.Unmount(dir)) })
 }
 
-// TestStartOnAFullDisk: the data volume has no free byte in the middle of a repair, or just after it. Old
-// data gives way. If there is none, the start fails with the cause.
+// TestStartOnAFullDisk: the data volume has no free byte in the middle of a repair, or just after
+// it. Old data gives way. If there is none, the start fails with the cause.
 func TestStartOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ begun, finished, host bool }{

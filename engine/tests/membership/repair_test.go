@@ -54,8 +54,8 @@ func (j *joining) refuses(i int, why string) {
 	}
 }
 
-// TestDamagedNodeJoinsAgain: a node with a damaged log sets it aside and takes its old place, but not twice a day, and not while the others have no
-// leader without it.
+// TestDamagedNodeJoinsAgain: a node with a damaged log sets it aside and takes its old place, but
+// not twice a day, and not while the others have no leader without it.
 func TestDamagedNodeJoinsAgain(t *testing.T) { testbed.Virtually(t, testDamagedNodeJoinsAgain) }
 
 func testDamagedNodeJoinsAgain(t *testing.T) {
@@ -135,7 +135,8 @@ func (j *joining) fails(cfg engine.Config) error {
 	return err
 }
 
-// startKept starts a node that takes snapshots. A repair needs a stable leader, which a busy machine may delay.
+// startKept starts a node that takes snapshots. A repair needs a stable leader, which a busy
+// machine may delay.
 func (j *joining) startKept(i int) {
 	j.t.Helper()
 	for range 10 {
@@ -161,8 +162,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestSnapshotsOfALostLog: no node starts from the snapshots of another log. One that may replace itself
-// sets them aside, but not if they may be the last copy, or belong to another cluster.
+// TestSnapshotsOfALostLog: no node starts from the snapshots of another log. One that may replace
+// itself sets them aside, but not if they may be the last copy, or belong to another cluster.
 func TestSnapshotsOfALostLog(t *testing.T) { testbed.Virtually(t, testSnapshotsOfALostLog) }
 
 func testSnapshotsOfALostLog(t *testing.T) {

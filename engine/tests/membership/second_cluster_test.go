@@ -23,7 +23,8 @@ type emptyNode struct {
 	process io.Closer
 }
 
-// openUnnamed opens a node with a generated ID. Its election timeout is far below the pause between two dials.
+// openUnnamed opens a node with a generated ID. Its election timeout is far below the pause between
+// two dials.
 func openUnnamed(t *testing.T, m *site.Machine, hosted bool) emptyNode {
 	cfg := engine.Config{ElectionTimeoutMin: 50 * time.Millisecond, HeartbeatInterval: 10 * time.Millisecond}
 	return openEmpty(t, m, hosted, cfg, testbed.NewRegister())

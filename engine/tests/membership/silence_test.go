@@ -83,7 +83,8 @@ func TestPauseOfALeaderIsTold(t *testing.T) {
 	})
 }
 
-// TestMissingQuorumIsTold: the remaining node logs it at growing intervals, with the missing voters, and then that it is over.
+// TestMissingQuorumIsTold: the remaining node logs it at growing intervals, with the missing
+// voters, and then that it is over.
 func TestMissingQuorumIsTold(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
@@ -100,7 +101,8 @@ func TestMissingQuorumIsTold(t *testing.T) {
 	})
 }
 
-// TestTransferIsNoSilence: a leader that transfers its leadership or closes is not reported as silent.
+// TestTransferIsNoSilence: a leader that transfers its leadership or closes is not reported as
+// silent.
 func TestTransferIsNoSilence(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c, logs := heardCluster(t)
@@ -120,7 +122,8 @@ func TestTransferIsNoSilence(t *testing.T) {
 	})
 }
 
-// TestDeadLeaderIsNone: if the quorum was lost with the leader, WaitLeader waits until there is a leader again.
+// TestDeadLeaderIsNone: if the quorum was lost with the leader, WaitLeader waits until there is a
+// leader again.
 func TestDeadLeaderIsNone(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { testbed.ShortTimeouts(cfg); cfg.NoTransferOnClose = true }})

@@ -23,7 +23,8 @@ func authority(t testing.TB, name string) *trust.Authority {
 	return a
 }
 
-// certified writes the files of a node, with a certificate by one authority and trust in all that are named.
+// certified writes the files of a node, with a certificate by one authority and trust in all that
+// are named.
 func certified(t testing.TB, id codec.NodeID, by *trust.Authority, taken ...*trust.Authority) *engine.TLS {
 	t.Helper()
 	i, err := by.Issue("test", id)
@@ -37,8 +38,8 @@ func certified(t testing.TB, id codec.NodeID, by *trust.Authority, taken ...*tru
 	return &engine.TLS{Certificate: s.Certificate, Key: s.Key, Authorities: s.Authorities}
 }
 
-// roll changes and restarts one node after the other while clients write. The others continue each time, and so do all three
-// afterwards.
+// roll changes and restarts one node after the other while clients write. The others continue each
+// time, and so do all three afterwards.
 func roll(c *testbed.Cluster, change func(*engine.Config)) {
 	c.T.Helper()
 	for id := codec.NodeID(1); id <= codec.NodeID(c.Kind.Nodes); id++ {
@@ -98,7 +99,8 @@ func TestPlainToTLS(t *testing.T) {
 	})
 }
 
-// TestNextAuthority: rolling restarts replace the authority of a cluster; in between, nodes trust both.
+// TestNextAuthority: rolling restarts replace the authority of a cluster; in between, nodes trust
+// both.
 func TestNextAuthority(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		old, next := authority(t, "old"), authority(t, "next")
@@ -132,7 +134,8 @@ func TestUntrustedPeerIsToldOf(t *testing.T) {
 	testbed.Until(t, "the refusal to be counted", func() bool { return leader.Metrics().Transport.By[netio.DialRefused] > 0 })
 }
 
-// TestTLSIsLookedAtFirst: the error for unusable files names the file and what is expected, before a log is created.
+// TestTLSIsLookedAtFirst: the error for unusable files names the file and what is expected, before
+// a log is created.
 func TestTLSIsLookedAtFirst(t *testing.T) {
 	own := certified(t, 1, authority(t, "own"))
 	t.Chdir(t.TempDir())

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestWitnessAheadIsNamed: only the closed leader has the entries that the witness has acknowledged.
+// TestWitnessAheadIsNamed: only the closed leader has the entries that the witness has
+// acknowledged.
 func TestWitnessAheadIsNamed(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

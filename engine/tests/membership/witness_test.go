@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestWitnessStandsInForALostNode: two nodes and a witness continue after the loss of either node, and the witness stores no
-// entry data.
+// TestWitnessStandsInForALostNode: two nodes and a witness continue after the loss of either node,
+// and the witness stores no entry data.
 func TestWitnessStandsInForALostNode(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -119,8 +119,8 @@ func TestWitnessIsAddedAndRemoved(t *testing.T) {
 	})
 }
 
-// TestNodeMustBeOpenedAsWhatItIs: an ordinary member needs a state machine, a witness must not have one, and the membership
-// says which it is.
+// TestNodeMustBeOpenedAsWhatItIs: an ordinary member needs a state machine, a witness must not have
+// one, and the membership says which it is.
 func TestNodeMustBeOpenedAsWhatItIs(t *testing.T) {
 	t.Parallel()
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Cables: true, Adjust: func(cfg *engine.Config) { cfg.Witness = cfg.NodeID == 2 }})
@@ -179,8 +179,8 @@ func TestWitnessCantBeInitialized(t *testing.T) {
 	}
 }
 
-// TestWitnessIsAddedAsOne: a witness that is added as an ordinary member, or the reverse, is rejected with an error that names
-// it, continues to run, and can be added correctly.
+// TestWitnessIsAddedAsOne: a witness that is added as an ordinary member, or the reverse, is
+// rejected with an error that names it, continues to run, and can be added correctly.
 func TestWitnessIsAddedAsOne(t *testing.T) {
 	for _, witness := range []bool{false, true} {
 		testbed.Watched(t, func(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// archive is a state machine with a small table and a large, immutable body, which is only ever replaced. The body is
-// in a file or, without a directory, in memory outside the Go heap. A body that grew here and wasn't restored may
-// also be computed when it is read.
+// archive is a state machine with a small table and a large, immutable body, which is only ever
+// replaced. The body is in a file or, without a directory, in memory outside the Go heap. A body
+// that grew here and wasn't restored may also be computed when it is read.
 type archive struct {
 	dir     string
 	nowhere bool
@@ -101,8 +101,8 @@ func (a *archive) Apply(entries []engine.Entry, _ []engine.Result) error {
 	return nil
 }
 
-// content generates the bytes of a body: endless, and the same on every node. They repeat, but never at the same
-// place of a chunk.
+// content generates the bytes of a body: endless, and the same on every node. They repeat, but
+// never at the same place of a chunk.
 type content struct{}
 
 var pattern = sync.OnceValue(func() []byte {
@@ -203,8 +203,8 @@ func (a *archive) Snapshot() (engine.SnapshotSource, error) {
 	return s, nil
 }
 
-// captured is a captured state. Its format is: puts; number of table entries; each with key, length and value; size
-// of the body; body.
+// captured is a captured state. Its format is: puts; number of table entries; each with key, length
+// and value; size of the body; body.
 type captured struct {
 	table map[uint64][]byte
 	puts  uint64

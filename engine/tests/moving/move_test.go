@@ -221,7 +221,8 @@ func TestMoveToALearner(t *testing.T) {
 	}
 }
 
-// grow gives the nodes, the first of which leads, a new state of the given size, and makes each take a snapshot.
+// grow gives the nodes, the first of which leads, a new state of the given size, and makes each
+// take a snapshot.
 func grow(t *testing.T, nodes []*process, size int64) {
 	grown := nodes[0].do(command{Do: "grow", Bytes: size}).Index
 	for _, p := range nodes {

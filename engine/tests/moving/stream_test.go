@@ -27,8 +27,8 @@ func heap() int64 {
 	return int64(s[0].Value.Uint64())
 }
 
-// TestStateLargerThanTheMemory takes, sends, receives, installs and starts from a state that is twice the memory that
-// the nodes may use.
+// TestStateLargerThanTheMemory takes, sends, receives, installs and starts from a state that is
+// twice the memory that the nodes may use.
 func TestStateLargerThanTheMemory(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestEventsOfASnapshot that fails, is taken, purges the log, and is restored at the next start; conditions on it hold.
+// TestEventsOfASnapshot that fails, is taken, purges the log, and is restored at the next start;
+// conditions on it hold.
 func TestEventsOfASnapshot(t *testing.T) { testbed.Virtually(t, testEventsOfASnapshot) }
 
 func testEventsOfASnapshot(t *testing.T) {

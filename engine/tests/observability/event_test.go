@@ -46,14 +46,16 @@ func TestEventsOfATransfer(t *testing.T) {
 		testbed.AwaitEvent(t, there, func(e engine.RoleChanged) bool { return e.Now == engine.RoleLeader && e.Before == engine.RoleCandidate })
 		testbed.AwaitEvent(t, there, func(e engine.LeaderChanged) bool { return e.Leader.ID == target.NodeID() })
 		c.Change(engine.Demote(leader.NodeID()))
-		// The commit of an earlier membership may have been news to this node when it began to listen.
+		// The commit of an earlier membership may have been news to this node when it began to
+		// listen.
 		testbed.AwaitEvent(t, members, func(e engine.MembershipChanged) bool {
 			return e.Membership.Committed && !e.Membership.Transient && !e.Membership.IsVoter(leader.NodeID())
 		})
 	})
 }
 
-// TestEventsOfALeaderThatIsCutOff: it steps down without a quorum and reports that, also to callers; its peers fail and return.
+// TestEventsOfALeaderThatIsCutOff: it steps down without a quorum and reports that, also to
+// callers; its peers fail and return.
 func TestEventsOfALeaderThatIsCutOff(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {

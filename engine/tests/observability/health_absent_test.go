@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestReadyNamesSilentVoters, and no others, if a quorum is missing without them, on a former leader and on a follower.
+// TestReadyNamesSilentVoters, and no others, if a quorum is missing without them, on a former
+// leader and on a follower.
 func TestReadyNamesSilentVoters(t *testing.T) {
 	t.Parallel()
 	for _, leads := range []bool{true, false} {

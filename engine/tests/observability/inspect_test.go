@@ -47,8 +47,8 @@ func TestInspect(t *testing.T) {
 	})
 }
 
-// TestInspectThatEndsEarly: a function whose caller has stopped waiting never runs. One that panics or ends its goroutine
-// affects only its caller.
+// TestInspectThatEndsEarly: a function whose caller has stopped waiting never runs. One that panics
+// or ends its goroutine affects only its caller.
 func TestInspectThatEndsEarly(t *testing.T) {
 	t.Parallel()
 	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})

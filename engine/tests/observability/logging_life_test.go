@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestOpenSaysWhatANodeIs: a new node says that it must be initialized, a restarted one what its log has.
+// TestOpenSaysWhatANodeIs: a new node says that it must be initialized, a restarted one what its
+// log has.
 func TestOpenSaysWhatANodeIs(t *testing.T) {
 	t.Parallel()
 	var lines testbed.LogLines
@@ -111,8 +112,9 @@ func TestCloseOfALeaderThatIsCutOff(t *testing.T) {
 	}
 }
 
-// TestPolicyWithoutSnapshotsWarns: without a Snapshotter, the node warns at Open if the program configured snapshots, and in
-// any case as the log grows. It does not warn if there is a Snapshotter, or the policy asks for no snapshots.
+// TestPolicyWithoutSnapshotsWarns: without a Snapshotter, the node warns at Open if the program
+// configured snapshots, and in any case as the log grows. It does not warn if there is a
+// Snapshotter, or the policy asks for no snapshots.
 func TestPolicyWithoutSnapshotsWarns(t *testing.T) {
 	t.Parallel()
 	const atOpen, later = "Config.Snapshot has no effect", "log grows without limit"
@@ -143,8 +145,9 @@ func TestPolicyWithoutSnapshotsWarns(t *testing.T) {
 	}
 }
 
-// TestRoutineAnswersAreNoFailures: a program may initialize its node at every start, and purge it periodically. Neither logs a
-// failure at the default level. A different membership is reported, since programs ignore that error.
+// TestRoutineAnswersAreNoFailures: a program may initialize its node at every start, and purge it
+// periodically. Neither logs a failure at the default level. A different membership is reported,
+// since programs ignore that error.
 func TestRoutineAnswersAreNoFailures(t *testing.T) {
 	t.Parallel()
 	var lines testbed.LogLines

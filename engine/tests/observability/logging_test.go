@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLogsAndErrorsHoldNoValues runs a cluster through everything that it logs, at every level, and checks that no record,
-// error or event has data of proposals.
+// TestLogsAndErrorsHoldNoValues runs a cluster through everything that it logs, at every level, and
+// checks that no record, error or event has data of proposals.
 func TestLogsAndErrorsHoldNoValues(t *testing.T) {
 	t.Parallel()
 	const marker = "s3cret-Value"

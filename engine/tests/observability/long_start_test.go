@@ -42,7 +42,8 @@ func (s *slowStarter) WriteTo(w io.Writer) (int64, error) {
 	return int64(s.megabytes) << 20, nil
 }
 
-// recordsOfRestart returns the log of a node's first minute after a start from a snapshot and ten entries.
+// recordsOfRestart returns the log of a node's first minute after a start from a snapshot and ten
+// entries.
 func recordsOfRestart(t *testing.T, sm *slowStarter) *testbed.LogLines {
 	dir := t.TempDir()
 	r := testbed.OpenAloneIn(t, dir, &slowStarter{megabytes: sm.megabytes}, nil)

@@ -65,7 +65,8 @@ func TestMetrics(t *testing.T) {
 	})
 }
 
-// TestLoopCounts: writes that wait for each other take at least a round each, and the loop sleeps in between.
+// TestLoopCounts: writes that wait for each other take at least a round each, and the loop sleeps
+// in between.
 func TestLoopCounts(t *testing.T) {
 	t.Parallel()
 	hold := make(chan struct{})
@@ -86,7 +87,8 @@ func TestLoopCounts(t *testing.T) {
 	}
 }
 
-// TestMetricsOfAStateMachineThatIsBehind show the waiting entries and for how long they have waited.
+// TestMetricsOfAStateMachineThatIsBehind show the waiting entries and for how long they have
+// waited.
 func TestMetricsOfAStateMachineThatIsBehind(t *testing.T) {
 	t.Parallel()
 	hold := make(chan struct{})
@@ -166,7 +168,8 @@ func TestRefusedProposalsAreCounted(t *testing.T) {
 	})
 }
 
-// TestSilenceBeginsWithTheLeadership: a peer that has never answered this leader is not shown as silent since the start of the node.
+// TestSilenceBeginsWithTheLeadership: a peer that has never answered this leader is not shown as
+// silent since the start of the node.
 func TestSilenceBeginsWithTheLeadership(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -191,7 +194,8 @@ func TestSilenceBeginsWithTheLeadership(t *testing.T) {
 	})
 }
 
-// TestLeaderHeard: a follower that is cut off still knows its leader, but reports that it does not hear it.
+// TestLeaderHeard: a follower that is cut off still knows its leader, but reports that it does not
+// hear it.
 func TestLeaderHeard(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})

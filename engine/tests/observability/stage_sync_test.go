@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestTimesOfEveryRole: followers report the times of their disk and state machine, too, and each sync at most once.
+// TestTimesOfEveryRole: followers report the times of their disk and state machine, too, and each
+// sync at most once.
 func TestTimesOfEveryRole(t *testing.T) { testbed.Virtually(t, testTimesOfEveryRole) }
 
 func testTimesOfEveryRole(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestStages: the leader reports every stage of every write, and the sum of intake, quorum, apply and answer is at most the latency.
+// TestStages: the leader reports every stage of every write, and the sum of intake, quorum, apply
+// and answer is at most the latency.
 func TestStages(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -70,7 +71,8 @@ func TestStages(t *testing.T) {
 	})
 }
 
-// TestStagesAddUp: if only the network takes time, the sum of intake, quorum, apply and answer is the latency.
+// TestStagesAddUp: if only the network takes time, the sum of intake, quorum, apply and answer is
+// the latency.
 func TestStagesAddUp(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		const puts, away = 20, 10 * time.Millisecond
@@ -92,7 +94,8 @@ func TestStagesAddUp(t *testing.T) {
 	})
 }
 
-// TestStagesHoldWhatTheyAreNamedFor: the disk of a single node counts in quorum, a slow state machine in apply.
+// TestStagesHoldWhatTheyAreNamedFor: the disk of a single node counts in quorum, a slow state
+// machine in apply.
 func TestStagesHoldWhatTheyAreNamedFor(t *testing.T) {
 	testbed.Virtually(t, testStagesHoldWhatTheyAreNamedFor)
 }

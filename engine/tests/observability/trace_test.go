@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// callRecorder has a line for each call that was traced, with its stages, which end in an order of their own.
+// callRecorder has a line for each call that was traced, with its stages, which end in an order of
+// their own.
 type callRecorder struct {
 	mu    sync.Mutex
 	lines []string
@@ -59,7 +60,8 @@ func (b *callRecorder) take() []string {
 	return lines
 }
 
-// TestTracedCalls: the observers that want to trace a call get its stages and its end, once, and other calls none.
+// TestTracedCalls: the observers that want to trace a call get its stages and its end, once, and
+// other calls none.
 func TestTracedCalls(t *testing.T) { testbed.Virtually(t, testTracedCalls) }
 
 func testTracedCalls(t *testing.T) {
@@ -177,7 +179,8 @@ func testTracingChangesNoAnswer(t *testing.T) {
 	}
 }
 
-// TestLeaderContinuesATrace: its observer gets what that of the forwarding node returned, and for other calls nothing.
+// TestLeaderContinuesATrace: its observer gets what that of the forwarding node returned, and for
+// other calls nothing.
 func TestLeaderContinuesATrace(t *testing.T) { testbed.Virtually(t, testLeaderContinuesATrace) }
 
 func testLeaderContinuesATrace(t *testing.T) {

@@ -13,10 +13,11 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// These tests live in bubbles, where time passes only when nobody has anything to do: what is seen at the same instant was seen
-// at once, however slow the machine is.
+// These tests live in bubbles, where time passes only when nobody has anything to do: what is seen
+// at the same instant was seen at once, however slow the machine is.
 
-// watchMany starts this many watchers, and returns once each has seen its first value. see gets every value.
+// watchMany starts this many watchers, and returns once each has seen its first value. see gets
+// every value.
 func watchMany(ctx context.Context, r *engine.Raft, watchers int, value func(engine.Metrics) codec.Index, see func(watcher int, value codec.Index)) {
 	for i := range watchers {
 		go func() {

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestWatchSeesWhatChanges follows the applied index through writes, and the leader through a transfer, without anything else
-// that would wake the loop.
+// TestWatchSeesWhatChanges follows the applied index through writes, and the leader through a
+// transfer, without anything else that would wake the loop.
 func TestWatchSeesWhatChanges(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -218,7 +218,8 @@ func (c *askedContext) Err() error {
 	return err
 }
 
-// TestWatchNeverGoesBack: after its first value, a watcher never gets an older copy that was made for another one.
+// TestWatchNeverGoesBack: after its first value, a watcher never gets an older copy that was made
+// for another one.
 func TestWatchNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
@@ -249,7 +250,8 @@ func TestWatchNeverGoesBack(t *testing.T) {
 	}
 }
 
-// TestWaitEndsWithItsContextWhileTheLoopIsBusy: only the loop knows the node's state, but the caller need not wait for it.
+// TestWaitEndsWithItsContextWhileTheLoopIsBusy: only the loop knows the node's state, but the
+// caller need not wait for it.
 func TestWaitEndsWithItsContextWhileTheLoopIsBusy(t *testing.T) {
 	t.Parallel()
 	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})

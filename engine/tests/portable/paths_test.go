@@ -38,7 +38,8 @@ func hostCommand(t *testing.T, program []string, dir string, backend wal.Backend
 	return cmd
 }
 
-// start runs a host until it has written snapshots and purged its log. It must find every write of the history.
+// start runs a host until it has written snapshots and purged its log. It must find every write of
+// the history.
 func (h *history) start(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
 	in, err := cmd.StdinPipe()
@@ -102,7 +103,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// portableName matches names that every system allows. A colon would name a stream of another file on NTFS.
+// portableName matches names that every system allows. A colon would name a stream of another file
+// on NTFS.
 var portableName = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
 
 func checkNames(t *testing.T, dir string) {
@@ -129,8 +131,8 @@ func eachBackend(t *testing.T, test func(t *testing.T, backend wal.Backend)) {
 	}
 }
 
-// A directory is the same however its path is spelled: a second process is refused, and after a kill
-// the next one finds all writes and no lock.
+// A directory is the same however its path is spelled: a second process is refused, and after a
+// kill the next one finds all writes and no lock.
 func TestSpellingsOfAPath(t *testing.T) {
 	self, err := os.Executable()
 	check(t, err)

@@ -32,7 +32,8 @@ func TestWithWine(t *testing.T) {
 // onDrive returns the path under which Wine shows a file.
 func onDrive(path string) string { return "Z:" + strings.ReplaceAll(path, "/", `\`) }
 
-// testMoves lets each system begin a directory, and continue one that the other has closed or was killed in.
+// testMoves lets each system begin a directory, and continue one that the other has closed or was
+// killed in.
 func testMoves(t *testing.T, wine []string, backend wal.Backend) {
 	for first, end := range []func(*process){(*process).kill, (*process).close} {
 		dir := filepath.Join(t.TempDir(), awkward)
@@ -54,7 +55,8 @@ func testFlushes(t *testing.T, wine []string) {
 	if out, err := exec.Command("strace", "-f", "-o", os.DevNull, "true").CombinedOutput(); err != nil {
 		t.Skipf("SKIPPED: strace does not work here: %v %s", err, out)
 	}
-	// While this one runs, the next starts none of Wine's services, for whose end strace would wait.
+	// While this one runs, the next starts none of Wine's services, for whose end strace would
+	// wait.
 	defer new(history).start(t, hostCommand(t, wine, onDrive(t.TempDir()), wal.BackendDirect)).close()
 
 	dir, trace := t.TempDir(), filepath.Join(t.TempDir(), "trace")

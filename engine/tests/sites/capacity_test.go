@@ -59,11 +59,13 @@ const headerBytes = 128
 
 // capacity returns how many writes of a size three nodes can carry in a second.
 func capacity(spec site.Spec, size int) float64 {
-	// The leader sends each byte twice, and a new log writes it twice, since it fills its files with zeros.
+	// The leader sends each byte twice, and a new log writes it twice, since it fills its files
+	// with zeros.
 	return min(1/spec.ApplyTime.Seconds(), min(spec.LinkRate, spec.DiskRate)/2/float64(size+headerBytes))
 }
 
-// alwaysSampled has a cell for each kind of change. The default form of [TestChangingSites] has only these.
+// alwaysSampled has a cell for each kind of change. The default form of [TestChangingSites] has
+// only these.
 var alwaysSampled = []string{
 	"zones,trip-to-240ms,4096B,leader",
 	"zones,trip-from-250ms,65536B,follower",
@@ -136,7 +138,8 @@ func TestAboveCapacityWithAsyncFollower(t *testing.T) {
 	overloadLeaderAndFollower(t, nil, 0.55)
 }
 
-// TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold them back.
+// TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold
+// them back.
 func TestAboveCapacityBelowLevel5(t *testing.T) {
 	testenv.OnlyFull(t, "writes.TestOverloadedLeaderOfLevel4 has the same site")
 	t.Parallel()
@@ -194,9 +197,10 @@ func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 	})
 }
 
-// TestCatchUpWithSlowSyncs pins a limit in Performance, and its remedy. A frame that has just missed a sync
-// waits for two. If that adds over a quarter of the election timeout, the leader takes it for a queue on the link.
-// A window that has shrunk to a few frames then stays there, and each sync carries only one or two.
+// TestCatchUpWithSlowSyncs pins a limit in Performance, and its remedy. A frame that has just
+// missed a sync waits for two. If that adds over a quarter of the election timeout, the leader
+// takes it for a queue on the link. A window that has shrunk to a few frames then stays there, and
+// each sync carries only one or two.
 func TestCatchUpWithSlowSyncs(t *testing.T) {
 	t.Parallel()
 	const linkRate, size = 4 * site.MB, 140 << 10
@@ -230,7 +234,8 @@ func TestCatchUpWithSlowSyncs(t *testing.T) {
 	}
 }
 
-// TestHopelessDeadlinesAreNoOverload: some callers of a far follower leave before any answer could be back.
+// TestHopelessDeadlinesAreNoOverload: some callers of a far follower leave before any answer could
+// be back.
 func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
@@ -247,8 +252,9 @@ func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 	})
 }
 
-// TestSeveralFollowersForwardAnOverload pins a limit in Performance, and its remedy. The followers' windows
-// never stay full, so only the leader sheds load, and it can't know how long their callbacks wait.
+// TestSeveralFollowersForwardAnOverload pins a limit in Performance, and its remedy. The followers'
+// windows never stay full, so only the leader sheds load, and it can't know how long their
+// callbacks wait.
 func TestSeveralFollowersForwardAnOverload(t *testing.T) {
 	t.Parallel()
 	const perSecond = 850

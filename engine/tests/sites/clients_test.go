@@ -66,7 +66,8 @@ func (c scenario) writeTo(t *testing.T, groups [][]*engine.Raft, byNode map[engi
 	return write
 }
 
-// payloads returns a source of data for writes. They differ, or a batch would compress to one write.
+// payloads returns a source of data for writes. They differ, or a batch would compress to one
+// write.
 func (c scenario) payloads() func() []byte {
 	const totalBytes = 1 << 20 // several batches
 	random := rand.NewChaCha8([32]byte{})
@@ -139,7 +140,8 @@ func writeWithIdleSessions(r *engine.Raft) writeFunc {
 	}
 }
 
-// errNoSession means that a write was never proposed, even if the outcome of the opening is unknown.
+// errNoSession means that a write was never proposed, even if the outcome of the opening is
+// unknown.
 var errNoSession = errors.New("no session was opened")
 
 func submitAsync(r *engine.Raft, p engine.Proposal) site.Call {

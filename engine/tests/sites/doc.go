@@ -4,8 +4,8 @@
 //
 //	go test ./engine/tests/sites -sites.all -timeout 0
 //
-// CI runs -sites.dense, which lies between that and the full form, when flow control has changed. -sites.seed draws
-// other random sites.
+// CI runs -sites.dense, which lies between that and the full form, when flow control has changed.
+// -sites.seed draws other random sites.
 //
 // # Comparing with releases
 //
@@ -13,8 +13,8 @@
 //
 // This runs random services with the checkout and with each base, and fails for the seeds that are
 // clearly worse. Even seeds are below capacity, and odd ones above. The base is a list of commits,
-// or "released" for all releases since 0.11. -sites.subject judges a commit instead of the checkout,
-// and -v prints every run. CI runs the first seeds when the engine has changed.
+// or "released" for all releases since 0.11. -sites.subject judges a commit instead of the
+// checkout, and -v prints every run. CI runs the first seeds when the engine has changed.
 //
 // Runs differ, so each version runs a site a fixed number of times, with the same series of
 // arrivals. The site fails if the mean of a figure is worse by more than its margin.
@@ -30,8 +30,8 @@
 // random_test.go draws sites below and above their capacity. service_test.go adds the calls and
 // settings of a busy service. scenario_test.go runs a site, with the calls in clients_test.go.
 // figures_test.go measures and judges a run, and releases_test.go compares the versions.
-// capacity_test.go changes sites under load. cost_test.go holds the syncs, sends and bytes of a write,
-// and the time to catch up. latency_test.go checks
-// that the loads in loads_test.go take little more time than the network and the disk need.
-// parallel_test.go runs one site on each processor.
+// capacity_test.go changes sites under load. cost_test.go holds the syncs, sends and bytes of a
+// write, and the time to catch up. latency_test.go checks that the loads in loads_test.go take
+// little more time than the network and the disk need. parallel_test.go runs one site on each
+// processor.
 package sites

@@ -27,7 +27,8 @@ func TestPlay(t *testing.T) {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		// Heartbeats keep virtual time going, so synctest would not notice a call that never returns.
+		// Heartbeats keep virtual time going, so synctest would not notice a call that never
+		// returns.
 		time.AfterFunc(10*time.Minute, func() { panic("the site has not ended after ten virtual minutes") })
 		s := c.newSite(t, nil)
 		release.Exit(t, c.figuresOf(c.load(t, s, c.start(t, s))))
@@ -108,7 +109,8 @@ func (f figures) worseThan(base figures) findings {
 		}
 	}
 	found.compareTime("p90 of reads", f.ReadP90, base.ReadP90)
-	// If about half of the writes are refused, the median jumps between their time and the deadline.
+	// If about half of the writes are refused, the median jumps between their time and the
+	// deadline.
 	if base.Writes.done() > 0.9 {
 		found.compareTime("p50 of writes", f.WriteP50, base.WriteP50)
 	}

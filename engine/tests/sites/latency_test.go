@@ -25,8 +25,9 @@ func behindASync(s site.Spec) float64 { return 1.05 + 0.8*float64(s.SyncTime)/fl
 // atOnce is the limit for calls that need not wait for others.
 func atOnce(site.Spec) float64 { return 1.15 }
 
-// behindAFrameGap is the limit beside a slow follower. The leader spaces its frames so that this one's
-// window suffices, which shows if a commit takes about as long as that gap. Performance states the limit.
+// behindAFrameGap is the limit beside a slow follower. The leader spaces its frames so that this
+// one's window suffices, which shows if a commit takes about as long as that gap. Performance
+// states the limit.
 func behindAFrameGap(s site.Spec) float64 {
 	if s.Latency() < 500*us {
 		return 1.25
@@ -132,7 +133,8 @@ func TestPublishedLatency(t *testing.T) {
 	}
 }
 
-// Each group has its own waiting clients. If the groups took turns at the disks, a write would take two syncs.
+// Each group has its own waiting clients. If the groups took turns at the disks, a write would take
+// two syncs.
 func TestGroupsShareSyncs(t *testing.T) {
 	t.Parallel()
 	for _, hosts := range []int{1, 3} {

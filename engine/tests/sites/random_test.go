@@ -161,8 +161,8 @@ var lateProbeSite = scenario{
 	Settled: 14_167_485 * us, End: 20_167_485 * us,
 }
 
-// TestLateProbe pins a limit in Performance. A probe drains the window. The writes that wait meanwhile
-// take two paths, which exceeds their deadline, and refusals may follow.
+// TestLateProbe pins a limit in Performance. A probe drains the window. The writes that wait
+// meanwhile take two paths, which exceeds their deadline, and refusals may follow.
 func TestLateProbe(t *testing.T) {
 	t.Parallel()
 	c := lateProbeSite
@@ -187,8 +187,8 @@ func TestRefusalsEndAfterPauses(t *testing.T) {
 	}
 }
 
-// TestSlowSyncsAreNoOverload: some writes miss their deadline at any load, since the syncs vary or have
-// become slower. The disk has ample bandwidth.
+// TestSlowSyncsAreNoOverload: some writes miss their deadline at any load, since the syncs vary or
+// have become slower. The disk has ample bandwidth.
 func TestSlowSyncsAreNoOverload(t *testing.T) {
 	t.Parallel()
 	varying := site.Spec{RoundTrip: 25 * ms, SyncTime: 35 * ms, SyncTail: 1}
@@ -204,8 +204,8 @@ func TestSlowSyncsAreNoOverload(t *testing.T) {
 	}
 }
 
-// TestLongerPathIsNoOverload: the window of a follower is nearly full after the change, but never for
-// long enough to probe. Some orders of arrivals start refusals, which must end.
+// TestLongerPathIsNoOverload: the window of a follower is nearly full after the change, but never
+// for long enough to probe. Some orders of arrivals start refusals, which must end.
 func TestLongerPathIsNoOverload(t *testing.T) {
 	t.Parallel()
 	c := scenario{
@@ -252,7 +252,8 @@ func (c scenario) checkAgainstControl(t *testing.T) {
 // usualShare is the share of its capacity that an overloaded site answers in time, at least.
 const usualShare = 0.78
 
-// TestAboveCapacity offers random sites more than they can carry. It bounds each site, and their average.
+// TestAboveCapacity offers random sites more than they can carry. It bounds each site, and their
+// average.
 func TestAboveCapacity(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
@@ -330,8 +331,8 @@ func TestAboveCapacityWithTightDeadline(t *testing.T) {
 	}
 }
 
-// TestMildOverloadWithShortDeadline: callers leave the queue so soon that it is often empty, and a full
-// window makes all others late.
+// TestMildOverloadWithShortDeadline: callers leave the queue so soon that it is often empty, and a
+// full window makes all others late.
 func TestMildOverloadWithShortDeadline(t *testing.T) {
 	t.Parallel()
 	const perSecond, used = 180, 1.1
@@ -348,8 +349,8 @@ func TestMildOverloadWithShortDeadline(t *testing.T) {
 	}
 }
 
-// TestBulkInSeveralGroupsOnAChangingPath: the groups must find a longer path, although each sees only
-// frames that have waited behind the others. A narrower link must not pass for one.
+// TestBulkInSeveralGroupsOnAChangingPath: the groups must find a longer path, although each sees
+// only frames that have waited behind the others. A narrower link must not pass for one.
 func TestBulkInSeveralGroupsOnAChangingPath(t *testing.T) {
 	t.Parallel()
 	const bytesPerSecond = 2 * site.MB

@@ -19,8 +19,8 @@ const (
 	ms = time.Millisecond
 )
 
-// scenario is a site, a load on it, and the events during that load. Its fields are exported so that
-// fmt prints durations as such.
+// scenario is a site, a load on it, and the events during that load. Its fields are exported so
+// that fmt prints durations as such.
 type scenario struct {
 	// The site changes from Before to After at ChangeAt, or at changeTime if that is 0.
 	Before, After site.Spec
@@ -32,13 +32,15 @@ type scenario struct {
 	// behind has paused its state machine for lagTime.
 	LastNode string
 
-	// Paused is the part that stands still for Pause at each of PausesAt: "disk", "link" or "apply".
+	// Paused is the part that stands still for Pause at each of PausesAt: "disk", "link" or
+	// "apply".
 	Paused   string
 	Pause    time.Duration
 	PausesAt []time.Duration
 
 	// Call is "Submit", "SubmitAsync", "session", "pool", "Propose", "ProposeBatch" or "committed",
-	// which answers at the commit. At is "leader", "follower", "last", "any" but the last, or "all".
+	// which answers at the commit. At is "leader", "follower", "last", "any" but the last, or
+	// "all".
 	Call, At  string
 	PerSecond float64
 	Size      int
@@ -51,8 +53,8 @@ type scenario struct {
 	Hot float64
 	// Period, if not 0, gathers the writes into one burst in each such time.
 	Period time.Duration
-	// BulkGroups is how many groups, from the last one on, also take writes of BulkSize as fast as they
-	// can. These are marked as Bulk unless Unmarked is set.
+	// BulkGroups is how many groups, from the last one on, also take writes of BulkSize as fast as
+	// they can. These are marked as Bulk unless Unmarked is set.
 	BulkGroups, BulkSize int
 	Unmarked             bool
 
@@ -72,7 +74,8 @@ type scenario struct {
 const (
 	changeTime = time.Second
 	lagTime    = 3 * time.Second
-	// bulkStagger is the time between the starts of bulk writes, so that each meets the others' backlog.
+	// bulkStagger is the time between the starts of bulk writes, so that each meets the others'
+	// backlog.
 	bulkStagger = 2 * time.Second
 )
 

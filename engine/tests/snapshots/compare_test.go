@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// versioned is a register in one of two versions, which reach different states and answer differently.
+// versioned is a register in one of two versions, which reach different states and answer
+// differently.
 type versioned struct {
 	testbed.KeptRegister
 	other bool
@@ -44,7 +45,8 @@ func (s *versioned) Digest() uint64 {
 	return digest
 }
 
-// versions gives each node a register. Those in others run another version of it when they are opened.
+// versions gives each node a register. Those in others run another version of it when they are
+// opened.
 func versions(o testbed.Options, by engine.Comparison, others *sync.Map) testbed.Options {
 	before := o.Adjust
 	o.Adjust = func(cfg *engine.Config) {
@@ -68,7 +70,8 @@ func eachComparison(t *testing.T, test func(t *testing.T, by engine.Comparison))
 	}
 }
 
-// stops waits until a node has stopped because its state machine differs from all others, and removes it from the cluster.
+// stops waits until a node has stopped because its state machine differs from all others, and
+// removes it from the cluster.
 func stops(c *testbed.Cluster, id codec.NodeID) *engine.DivergedError {
 	c.T.Helper()
 	select {
@@ -165,8 +168,8 @@ func brisk(cfg *engine.Config) {
 	cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 200*time.Millisecond, 240*time.Millisecond
 }
 
-// TestRestartWithAnotherStateMachine: a node restarts with another version, from a snapshot and a few later entries. It stops
-// although there are no more writes.
+// TestRestartWithAnotherStateMachine: a node restarts with another version, from a snapshot and a
+// few later entries. It stops although there are no more writes.
 func TestRestartWithAnotherStateMachine(t *testing.T) {
 	t.Parallel()
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
@@ -200,8 +203,8 @@ func TestRestartWithAnotherStateMachine(t *testing.T) {
 	})
 }
 
-// TestSameStateMachinesAgree, whatever their history: repeated commands in sessions, snapshots taken or installed, restored
-// states, restarts, changes of leader.
+// TestSameStateMachinesAgree, whatever their history: repeated commands in sessions, snapshots
+// taken or installed, restored states, restarts, changes of leader.
 func TestSameStateMachinesAgree(t *testing.T) {
 	t.Parallel()
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// halting is an on-disk state machine whose WriteTo waits in the middle for the error to return, or nil to go on.
+// halting is an on-disk state machine whose WriteTo waits in the middle for the error to return, or
+// nil to go on.
 type halting struct {
 	engine.OnDisk
 	goOn chan error
@@ -41,8 +42,8 @@ func (s haltingSource) WriteTo(w io.Writer) (int64, error) {
 	return half + rest, err
 }
 
-// withHaltingLeader starts node 1 with 100 KB of state and a purged log. Learners that are added get a snapshot whose writing halts.
-// Node 4 has protocol level 2.
+// withHaltingLeader starts node 1 with 100 KB of state and a purged log. Learners that are added
+// get a snapshot whose writing halts. Node 4 has protocol level 2.
 func withHaltingLeader(t *testing.T) (*testbed.Cluster, chan error) {
 	goOn := make(chan error)
 	o, _ := testbed.OnDisks(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) {

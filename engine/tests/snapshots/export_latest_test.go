@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestExportLatest: a follower that has missed entries includes them, or writes nothing while it can't get them.
+// TestExportLatest: a follower that has missed entries includes them, or writes nothing while it
+// can't get them.
 func TestExportLatest(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		o, _ := testbed.Kept(testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.Still})

@@ -86,7 +86,8 @@ func TestExportAndImport(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			// A new cluster of another name: two of three are prepared, the third gets the state from the leader.
+			// A new cluster of another name: two of three are prepared, the third gets the state
+			// from the leader.
 			c := testbed.New(t, machines(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 				testbed.ManualSnapshots(cfg)
 				testbed.LongTimeouts(cfg)
@@ -192,7 +193,8 @@ func TestImportRefusals(t *testing.T) {
 	}
 }
 
-// TestImportIsANode: of two imports into one directory, a new ext4 volume, one makes a node that can be examined, and the other changes nothing.
+// TestImportIsANode: of two imports into one directory, a new ext4 volume, one makes a node that
+// can be examined, and the other changes nothing.
 func TestImportIsANode(t *testing.T) {
 	t.Parallel()
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: testbed.ManualSnapshots})
@@ -255,7 +257,8 @@ func TestExportIntoItsOwnNode(t *testing.T) {
 	}
 }
 
-// TestExportLooksAtItsDirectoryFirst: for an unusable directory nothing is written, not even a snapshot.
+// TestExportLooksAtItsDirectoryFirst: for an unusable directory nothing is written, not even a
+// snapshot.
 func TestExportLooksAtItsDirectoryFirst(t *testing.T) {
 	t.Parallel()
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: testbed.ManualSnapshots})
@@ -332,8 +335,9 @@ func testRestoreOverAnOnDiskStateMachine(t *testing.T) {
 	c.WantStates("new", "behind", "after the restart")
 }
 
-// TestOldSessionsAreUnknownAfterAnImport: the new cluster's log has sessions at the same indexes as the old one. A command of
-// an old session must neither get another client's answer nor take effect.
+// TestOldSessionsAreUnknownAfterAnImport: the new cluster's log has sessions at the same indexes as
+// the old one. A command of an old session must neither get another client's answer nor take
+// effect.
 func TestOldSessionsAreUnknownAfterAnImport(t *testing.T) {
 	testbed.Virtually(t, testOldSessionsAreUnknownAfterAnImport)
 }

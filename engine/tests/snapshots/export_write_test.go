@@ -50,7 +50,8 @@ func (w *fullWriter) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestWriteExport: the archive is an export; a damaged snapshot is found while it is written, and the next attempt takes another one.
+// TestWriteExport: the archive is an export; a damaged snapshot is found while it is written, and
+// the next attempt takes another one.
 func TestWriteExport(t *testing.T) { testbed.Virtually(t, testWriteExport) }
 
 func testWriteExport(t *testing.T) {

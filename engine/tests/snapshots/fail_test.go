@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestStateThatCannotBeRestoredStopsTheNode, and the same snapshot works when it is opened again, also for an on-disk state
-// machine that was interrupted.
+// TestStateThatCannotBeRestoredStopsTheNode, and the same snapshot works when it is opened again,
+// also for an on-disk state machine that was interrupted.
 func TestStateThatCannotBeRestoredStopsTheNode(t *testing.T) {
 	t.Parallel()
 	for _, onDisk := range []bool{false, true} {
@@ -88,7 +88,8 @@ func (f failingOnDisk) Restore(r io.Reader) error {
 	return f.OnDisk.Restore(r)
 }
 
-// TestStateMachineThatFailsWhileSnapshotsMove ends the node, with the snapshots that it sends and receives.
+// TestStateMachineThatFailsWhileSnapshotsMove ends the node, with the snapshots that it sends and
+// receives.
 func TestStateMachineThatFailsWhileSnapshotsMove(t *testing.T) {
 	testbed.Virtually(t, testStateMachineThatFailsWhileSnapshotsMove)
 }

@@ -59,7 +59,8 @@ func testManyPeersAreSentSnapshots(t *testing.T) {
 	}
 }
 
-// TestOnDiskPeersAreSentAState: the stored snapshots of an on-disk state machine have no state, so a new one is written.
+// TestOnDiskPeersAreSentAState: the stored snapshots of an on-disk state machine have no state, so
+// a new one is written.
 func TestOnDiskPeersAreSentAState(t *testing.T) {
 	testbed.Virtually(t, testOnDiskPeersAreSentAState)
 }
@@ -96,8 +97,8 @@ func testOnDiskPeersAreSentAState(t *testing.T) {
 	}
 }
 
-// TestNodeWithoutAnIntactSnapshotAsksItsLeader: its log does not cover the damaged snapshot. Until it gets another one it
-// applies nothing, but still counts for commits.
+// TestNodeWithoutAnIntactSnapshotAsksItsLeader: its log does not cover the damaged snapshot. Until
+// it gets another one it applies nothing, but still counts for commits.
 func TestNodeWithoutAnIntactSnapshotAsksItsLeader(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"rot", "gone"} {
@@ -136,7 +137,8 @@ func TestNodeWithoutAnIntactSnapshotAsksItsLeader(t *testing.T) {
 	}
 }
 
-// TestSendingToAPeerThatIsGone ends by itself, delays neither commits nor Close, and does not keep entries for ever.
+// TestSendingToAPeerThatIsGone ends by itself, delays neither commits nor Close, and does not keep
+// entries for ever.
 func TestSendingToAPeerThatIsGone(t *testing.T) {
 	testbed.Virtually(t, testSendingToAPeerThatIsGone)
 }
@@ -162,7 +164,8 @@ func testSendingToAPeerThatIsGone(t *testing.T) {
 	testbed.Within(t, "Close", closed)
 }
 
-// TestDamagedSnapshotIsNotSentAgain: the peer notices the damage, the leader checks its own file, and sends another one.
+// TestDamagedSnapshotIsNotSentAgain: the peer notices the damage, the leader checks its own file,
+// and sends another one.
 func TestDamagedSnapshotIsNotSentAgain(t *testing.T) {
 	testbed.Virtually(t, testDamagedSnapshotIsNotSentAgain)
 }
@@ -211,7 +214,8 @@ func testFullDiskOfAReceiver(t *testing.T) {
 	c.Agree(31)
 }
 
-// TestSlowTransferUnderLoad: the leader takes snapshots and purges faster than it can send one, but the peer still catches up.
+// TestSlowTransferUnderLoad: the leader takes snapshots and purges faster than it can send one, but
+// the peer still catches up.
 func TestSlowTransferUnderLoad(t *testing.T) { testbed.Virtually(t, testSlowTransferUnderLoad) }
 
 func testSlowTransferUnderLoad(t *testing.T) {
@@ -263,8 +267,8 @@ func testSlowTransferUnderLoad(t *testing.T) {
 	t.Logf("%d snapshots meanwhile, %d installed", leader.Metrics().Snapshots.Taken-before, c.Nodes[away].Metrics().Snapshots.Installed)
 }
 
-// TestProposalsCoveredByASnapshot: a leader that is cut off accepts proposals that are never committed, and then receives a
-// snapshot. Every call returns.
+// TestProposalsCoveredByASnapshot: a leader that is cut off accepts proposals that are never
+// committed, and then receives a snapshot. Every call returns.
 func TestProposalsCoveredByASnapshot(t *testing.T) {
 	testbed.Virtually(t, testProposalsCoveredByASnapshot)
 }
@@ -308,7 +312,8 @@ func testProposalsCoveredByASnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotForAStateMachineThatCannotTakeIt: the node gets everything except the snapshot, and the others continue.
+// TestSnapshotForAStateMachineThatCannotTakeIt: the node gets everything except the snapshot, and
+// the others continue.
 func TestSnapshotForAStateMachineThatCannotTakeIt(t *testing.T) {
 	testbed.Virtually(t, testSnapshotForAStateMachineThatCannotTakeIt)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestImportHostStates: each state becomes its group, and an export keeps its group, index and time.
+// TestImportHostStates: each state becomes its group, and an export keeps its group, index and
+// time.
 func TestImportHostStates(t *testing.T) {
 	t.Parallel()
 	must := func(err error) {

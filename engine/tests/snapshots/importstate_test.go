@@ -58,7 +58,8 @@ func TestImportState(t *testing.T) {
 	}
 }
 
-// TestImportedClusterKeepsOthersOut: a node that was initialized or imported by mistake is not taken for an empty one.
+// TestImportedClusterKeepsOthersOut: a node that was initialized or imported by mistake is not
+// taken for an empty one.
 func TestImportedClusterKeepsOthersOut(t *testing.T) {
 	testbed.Virtually(t, testImportedClusterKeepsOthersOut)
 }

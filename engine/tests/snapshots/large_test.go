@@ -58,7 +58,8 @@ const (
 	stateWrites     = 64
 )
 
-// large is a cluster of three nodes or hosts with [hollow] states. Set its options, then call start.
+// large is a cluster of three nodes or hosts with [hollow] states. Set its options, then call
+// start.
 type large struct {
 	adjust    func(*engine.Config)
 	padding   int // of the last group

@@ -182,7 +182,8 @@ func TestCloseDuringBackgroundSync(t *testing.T) {
 	}
 }
 
-// TestCrashAroundBackgroundSync: the node starts from a copy of its files, made during the sync or after the purge.
+// TestCrashAroundBackgroundSync: the node starts from a copy of its files, made during the sync or
+// after the purge.
 func TestCrashAroundBackgroundSync(t *testing.T) {
 	t.Parallel()
 	for _, purged := range []bool{false, true} {
@@ -216,7 +217,8 @@ func TestCrashAroundBackgroundSync(t *testing.T) {
 	}
 }
 
-// TestFullDiskAfterBackgroundSync: the state is durable, but the sessions are not, so the log must stay.
+// TestFullDiskAfterBackgroundSync: the state is durable, but the sessions are not, so the log must
+// stay.
 func TestFullDiskAfterBackgroundSync(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := startGated(t, 1, 1)

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLeavingLeaderNeedsPeerThatIsBehind: a leader that removes itself during a restore can take no snapshot for the
-// voter that both need. The other voter keeps the state, so the one that is behind may get the log first.
+// TestLeavingLeaderNeedsPeerThatIsBehind: a leader that removes itself during a restore can take no
+// snapshot for the voter that both need. The other voter keeps the state, so the one that is behind
+// may get the log first.
 func TestLeavingLeaderNeedsPeerThatIsBehind(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		o, _ := adopting(testbed.Options{Nodes: 3, Adjust: testbed.ManualSnapshots})

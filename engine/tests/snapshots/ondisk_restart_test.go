@@ -27,7 +27,8 @@ func TestOnDiskKeepsAnswersOfSessionsOverARestart(t *testing.T) {
 	})
 }
 
-// TestOldExportDoesNotShortenTheLog: the size of a state on disk may have grown since it was last written.
+// TestOldExportDoesNotShortenTheLog: the size of a state on disk may have grown since it was last
+// written.
 func TestOldExportDoesNotShortenTheLog(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		o, _ := testbed.OnDisks(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) {

@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// TestOnDiskSnapshotHoldsNoState: it only has the sessions, and the log ID up to which the log may be purged.
+// TestOnDiskSnapshotHoldsNoState: it only has the sessions, and the log ID up to which the log may
+// be purged.
 func TestOnDiskSnapshotHoldsNoState(t *testing.T) {
 	testbed.Virtually(t, testOnDiskSnapshotHoldsNoState)
 }
@@ -59,8 +60,8 @@ func testOnDiskSnapshotHoldsNoState(t *testing.T) {
 	}
 }
 
-// TestOnDiskThatLostItsState replays the log if that is complete. It does not start if entries are purged and no other node
-// could send them.
+// TestOnDiskThatLostItsState replays the log if that is complete. It does not start if entries are
+// purged and no other node could send them.
 func TestOnDiskThatLostItsState(t *testing.T) {
 	t.Parallel()
 	o, disks := testbed.OnDisks(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) { testbed.ManualSnapshots(cfg); cfg.Keep = engine.LogKeep{Entries: 1000} }})

@@ -23,8 +23,8 @@ func leaveBehindBoth(c *testbed.Cluster) (leader, follower, away codec.NodeID) {
 	return leader, follower, away
 }
 
-// TestOnDiskRestoreNeedsPeerThatIsBehind: no snapshot can be taken while a restore is open, and the restore can't end without
-// the peer that needs one.
+// TestOnDiskRestoreNeedsPeerThatIsBehind: no snapshot can be taken while a restore is open, and the
+// restore can't end without the peer that needs one.
 func TestOnDiskRestoreNeedsPeerThatIsBehind(t *testing.T) {
 	for _, lost := range []string{"follower", "leader"} {
 		t.Run(lost, func(t *testing.T) {
@@ -86,8 +86,8 @@ func restartWithPeerThatIsBehind(t *testing.T) (c *testbed.Cluster, leader, foll
 	return c, leader, follower, away
 }
 
-// TestOnDiskRestartNeedsPeerThatIsBehind: the leader's state is ahead of its commit index, so it can't be captured until the peer
-// that needs it has acknowledged an entry.
+// TestOnDiskRestartNeedsPeerThatIsBehind: the leader's state is ahead of its commit index, so it
+// can't be captured until the peer that needs it has acknowledged an entry.
 func TestOnDiskRestartNeedsPeerThatIsBehind(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c, leader, _, away := restartWithPeerThatIsBehind(t)
@@ -100,7 +100,8 @@ func TestOnDiskRestartNeedsPeerThatIsBehind(t *testing.T) {
 	})
 }
 
-// TestLeaderDoesNotLeaveWithTheOnlyState: the change waits for the leader's first commit, which the peer's base makes possible.
+// TestLeaderDoesNotLeaveWithTheOnlyState: the change waits for the leader's first commit, which the
+// peer's base makes possible.
 func TestLeaderDoesNotLeaveWithTheOnlyState(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c, leader, follower, away := restartWithPeerThatIsBehind(t)

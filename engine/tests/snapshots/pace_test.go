@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestSnapshotsKeepUpWithTheLog: the log can't be purged while a snapshot is written, which would take minutes at the
-// configured rate. Once the log has outgrown the snapshot, there is no limit.
+// TestSnapshotsKeepUpWithTheLog: the log can't be purged while a snapshot is written, which would
+// take minutes at the configured rate. Once the log has outgrown the snapshot, there is no limit.
 func TestSnapshotsKeepUpWithTheLog(t *testing.T) {
 	testbed.Virtually(t, testSnapshotsKeepUpWithTheLog)
 }
@@ -37,8 +37,8 @@ func testSnapshotsKeepUpWithTheLog(t *testing.T) {
 	}
 }
 
-// TestDefaultRateFollowsWaitingWrites: the limit is 32 MiB/s while writes wait for a distant quorum,
-// and ends soon after them.
+// TestDefaultRateFollowsWaitingWrites: the limit is 32 MiB/s while writes wait for a distant
+// quorum, and ends soon after them.
 func TestDefaultRateFollowsWaitingWrites(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

@@ -136,7 +136,8 @@ func TestNoLogIsKeptForAMember(t *testing.T) {
 	})
 }
 
-// Replaying the log would take 50 s. A transfer takes 3 s for the small state, and 30 s for the large one.
+// Replaying the log would take 50 s. A transfer takes 3 s for the small state, and 30 s for the
+// large one.
 func TestSlowApplyCatchesUpTheFasterWay(t *testing.T) {
 	for stateBytes, want := range map[int64]uint64{100e6: 1, 1e9: 0} {
 		testbed.RunVirtually(t, fmt.Sprint(stateBytes), func(t *testing.T) {

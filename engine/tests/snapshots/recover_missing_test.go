@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestRecoverWithoutTheNewestSegment: the remaining node has lost the end of its log. It can't be opened, but the rest can
-// become a cluster.
+// TestRecoverWithoutTheNewestSegment: the remaining node has lost the end of its log. It can't be
+// opened, but the rest can become a cluster.
 func TestRecoverWithoutTheNewestSegment(t *testing.T) {
 	t.Parallel()
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) {

@@ -20,8 +20,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// recovered creates a new cluster from one stopped node of c, and opens its first node with ID 1, whatever the old one's was.
-// machines provides its state machines.
+// recovered creates a new cluster from one stopped node of c, and opens its first node with ID 1,
+// whatever the old one's was. machines provides its state machines.
 func recovered(c *testbed.Cluster, from codec.NodeID, machines testbed.Options) *testbed.Cluster {
 	c.T.Helper()
 	machines.TCP, machines.Nodes = true, 3
@@ -53,8 +53,9 @@ func join(c *testbed.Cluster, ids ...codec.NodeID) {
 	}
 }
 
-// TestRecoverFromOneOfThree: two of three nodes are lost for good. The new cluster has every answered write, and its first node
-// accepts others, which get the data by a snapshot and the log. The old data doesn't change.
+// TestRecoverFromOneOfThree: two of three nodes are lost for good. The new cluster has every
+// answered write, and its first node accepts others, which get the data by a snapshot and the log.
+// The old data doesn't change.
 func TestRecoverFromOneOfThree(t *testing.T) {
 	t.Parallel()
 	const puts = 300
@@ -106,7 +107,8 @@ func TestRecoverFromOneOfThree(t *testing.T) {
 			if err != nil || data.Lacks != nil {
 				t.Fatalf("Examine: %v, lacks %v", err, data.Lacks)
 			}
-			// Behind the puts may be a blank entry that no quorum had: a leader that found nobody to hand over to wrote it.
+			// Behind the puts may be a blank entry that no quorum had: a leader that found nobody
+			// to hand over to wrote it.
 			if data.ClusterID != "test" || data.NodeID != 1 || data.First == 1 || data.Snapshot.Index != data.First-1 ||
 				data.Commit < answered.Index || data.Commit > data.Last.Index || len(data.Membership.Nodes) != o.Nodes ||
 				len(data.Leaders) == 0 || data.Leaders[len(data.Leaders)-1].Last != data.Last.Index {
@@ -147,8 +149,9 @@ func equalFiles(a, b map[string]string) bool {
 	return len(a) == len(b)
 }
 
-// TestRecoverTakesWhatWasNotCommitted: after the old leader had lost the others, it accepted a write and a membership change.
-// Both are in its log, so the write takes effect, and the joint membership has no effect.
+// TestRecoverTakesWhatWasNotCommitted: after the old leader had lost the others, it accepted a
+// write and a membership change. Both are in its log, so the write takes effect, and the joint
+// membership has no effect.
 func TestRecoverTakesWhatWasNotCommitted(t *testing.T) {
 	testbed.Virtually(t, testRecoverTakesWhatWasNotCommitted)
 }
@@ -213,8 +216,8 @@ func testRecoverTakesWhatWasNotCommitted(t *testing.T) {
 	}
 }
 
-// TestLostNodesThatComeBackDoNotMix: two nodes that were believed lost return, and elect a leader. The recovered node, at an
-// address and with an ID that they know, remains separate.
+// TestLostNodesThatComeBackDoNotMix: two nodes that were believed lost return, and elect a leader.
+// The recovered node, at an address and with an ID that they know, remains separate.
 func TestLostNodesThatComeBackDoNotMix(t *testing.T) {
 	testbed.Virtually(t, testLostNodesThatComeBackDoNotMix)
 }
@@ -326,7 +329,8 @@ func testRecoverRefuses(t *testing.T) {
 	wants("a second time", engine.Recover(to, from, ""), fs.ErrExist)
 }
 
-// TestNodeWithoutLeaderSaysThatItMayLag: its results end with the entries that it knows to be committed.
+// TestNodeWithoutLeaderSaysThatItMayLag: its results end with the entries that it knows to be
+// committed.
 func TestNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
 	testbed.Virtually(t, testNodeWithoutLeaderSaysThatItMayLag)
 }

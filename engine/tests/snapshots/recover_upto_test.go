@@ -34,8 +34,8 @@ func poisonable(codec.NodeID) (engine.StateMachine, *testbed.Register) {
 	return sm, &sm.Register
 }
 
-// TestRecoverUpToAnEntry: an entry in the middle of a batch stops every node, at each start. The entries before it become a new
-// cluster.
+// TestRecoverUpToAnEntry: an entry in the middle of a batch stops every node, at each start. The
+// entries before it become a new cluster.
 func TestRecoverUpToAnEntry(t *testing.T) {
 	t.Parallel()
 	o := testbed.Options{Nodes: 1, TCP: true, Adjust: testbed.Still, Machine: poisonable}

@@ -22,8 +22,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// TestReleasedFiles: the data of released versions opens completely. Each archive has the nodes of a cluster; see
-// [TestFilesOpenAgain].
+// TestReleasedFiles: the data of released versions opens completely. Each archive has the nodes of
+// a cluster; see [TestFilesOpenAgain].
 func TestReleasedFiles(t *testing.T) {
 	archives, err := filepath.Glob("testdata/released-*.tar.gz")
 	if err != nil || len(archives) == 0 {
@@ -87,7 +87,8 @@ func (j *journal) Restore(r io.Reader) error {
 	return err
 }
 
-// lateTransport is an in-process transport that presents the incarnation of the log in the node's directory, once that is open.
+// lateTransport is an in-process transport that presents the incarnation of the log in the node's
+// directory, once that is open.
 type lateTransport struct {
 	engine.Transport
 	net *netio.Network
@@ -104,7 +105,8 @@ const releasedCluster = "released"
 // lastLine is in flight when the power fails.
 const lastLine = "a line that no one was told of"
 
-// releasedMembers are the nodes of the cluster whose files are archived. The last one has not been started yet.
+// releasedMembers are the nodes of the cluster whose files are archived. The last one has not been
+// started yet.
 var releasedMembers = []codec.Node{
 	{ID: 1, Address: "one", Priority: 1},
 	{ID: 2, Address: "two", Priority: 1},
@@ -114,7 +116,8 @@ var releasedMembers = []codec.Node{
 	{ID: 6, Address: "six", Promote: true},
 }
 
-// nodes are those of a cluster in this process. Their timeouts never expire, so leaders change only where a test says so.
+// nodes are those of a cluster in this process. Their timeouts never expire, so leaders change only
+// where a test says so.
 type nodes struct {
 	t        *testing.T
 	ctx      context.Context
@@ -192,8 +195,8 @@ func (n *nodes) leader() *engine.Raft {
 	}
 }
 
-// elect makes a node stand for election until it leads. An attempt may fail while the others don't know it yet, and each one
-// gets more time, since the next one ends it.
+// elect makes a node stand for election until it leads. An attempt may fail while the others don't
+// know it yet, and each one gets more time, since the next one ends it.
 func (n *nodes) elect(id codec.NodeID) {
 	for led, wait := false, 100*time.Millisecond; !led; wait *= 2 {
 		_ = n.rafts[id].Trigger().Elect() // refused where it leads
@@ -240,8 +243,9 @@ func logText(n *nodes, r *engine.Raft, from, to codec.Index) (text []string) {
 	return text
 }
 
-// openFiles opens the files of a cluster that [writeFiles] wrote, and checks each node by itself, the client's open command,
-// the whole log and state once the nodes are together again, and that the cluster continues.
+// openFiles opens the files of a cluster that [writeFiles] wrote, and checks each node by itself,
+// the client's open command, the whole log and state once the nodes are together again, and that
+// the cluster continues.
 func openFiles(t *testing.T, dir string) {
 	n := newNodes(t, dir)
 	read := func(name string) []byte {
@@ -253,7 +257,8 @@ func openFiles(t *testing.T, dir string) {
 	n.must(json.Unmarshal(read("expect.json"), &want))
 	log, state := strings.Split(string(read("log.txt")), "\n"), string(read("state.txt"))
 
-	// The leader goes on with its leadership, which only a sealed log allows, and others who know of nothing that came later.
+	// The leader goes on with its leadership, which only a sealed log allows, and others who know
+	// of nothing that came later.
 	n.open(want.Leader)
 	for _, id := range []codec.NodeID{1, 2, 4, 5} {
 		n.open(id)

@@ -22,11 +22,13 @@ import (
 
 var archive = flag.String("released.write", "", "a new file to write the archive to that TestFilesOpenAgain makes")
 
-// TestFilesOpenAgain makes the files that testdata keeps of released versions, and opens them. With a checkout of version V,
+// TestFilesOpenAgain makes the files that testdata keeps of released versions, and opens them. With
+// a checkout of version V,
 //
 //	go test ./engine/tests/snapshots -run FilesOpenAgain -released.write testdata/released-V.tar.gz
 //
-// made what [TestReleasedFiles] reads: a version that writes other bytes than those before gets an archive of its own.
+// made what [TestReleasedFiles] reads: a version that writes other bytes than those before gets an
+// archive of its own.
 func TestFilesOpenAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -50,8 +52,8 @@ type writer struct {
 	log []string
 }
 
-// writeFiles fills dir with the directories of the nodes, by ID, with an export, and with the expected contents. Nodes 2 and 5
-// end as after a power failure, and 3 was closed while it led.
+// writeFiles fills dir with the directories of the nodes, by ID, with an export, and with the
+// expected contents. Nodes 2 and 5 end as after a power failure, and 3 was closed while it led.
 func writeFiles(t *testing.T, dir string) {
 	w := &writer{nodes: newNodes(t, dir)}
 	w.open(1, 2, 3, 4)
@@ -80,7 +82,8 @@ func writeFiles(t *testing.T, dir string) {
 	w.end(2, 5)
 }
 
-// write makes each of some nodes the leader in turn, and proposes enough lines to fill a few segments.
+// write makes each of some nodes the leader in turn, and proposes enough lines to fill a few
+// segments.
 func (w *writer) write(part string, leaders ...codec.NodeID) {
 	for _, id := range leaders {
 		if w.leader().NodeID() != id {
@@ -141,8 +144,8 @@ func (w *writer) expect() {
 	}
 }
 
-// end closes all nodes, the leader last, so that no other node takes over. Some end as if the power had failed during the last
-// batch: their disk has everything before it, and its first bytes.
+// end closes all nodes, the leader last, so that no other node takes over. Some end as if the power
+// had failed during the last batch: their disk has everything before it, and its first bytes.
 func (w *writer) end(torn ...codec.NodeID) {
 	var before, after map[string][]byte
 	durable := func(files map[string][]byte) (all []byte) {
@@ -184,7 +187,8 @@ func (w *writer) flushed() {
 	}
 }
 
-// files returns the files of some nodes once they no longer change: a purge frees space after it has returned.
+// files returns the files of some nodes once they no longer change: a purge frees space after it
+// has returned.
 func (w *writer) files(ids []codec.NodeID) map[string][]byte {
 	for last := map[string][]byte(nil); ; {
 		files := map[string][]byte{}

@@ -63,7 +63,8 @@ func TestRestoreReplacesTheStateEverywhere(t *testing.T) {
 	})
 }
 
-// TestRestoreAmongWrites: writes before the restore are lost with the old state, and later ones remain.
+// TestRestoreAmongWrites: writes before the restore are lost with the old state, and later ones
+// remain.
 func TestRestoreAmongWrites(t *testing.T) { testbed.Virtually(t, testRestoreAmongWrites) }
 
 func testRestoreAmongWrites(t *testing.T) {
@@ -181,7 +182,8 @@ func testLeaderChangesDuringRestore(t *testing.T) {
 	c.WantStates("new")
 }
 
-// TestRestoreThatIsLeftAlone: after a canceled call or a failed reader nothing remains, and snapshots continue.
+// TestRestoreThatIsLeftAlone: after a canceled call or a failed reader nothing remains, and
+// snapshots continue.
 func TestRestoreThatIsLeftAlone(t *testing.T) { testbed.Virtually(t, testRestoreThatIsLeftAlone) }
 
 func testRestoreThatIsLeftAlone(t *testing.T) {

@@ -26,7 +26,8 @@ func wrongStates(t *testing.T) map[string][]byte {
 	}
 }
 
-// TestWrongStateIsRefused by the leader: no node loads it, and the cluster continues and accepts a correct one.
+// TestWrongStateIsRefused by the leader: no node loads it, and the cluster continues and accepts a
+// correct one.
 func TestWrongStateIsRefused(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -106,7 +107,8 @@ func (f *fragile) Restore(r io.Reader) error {
 	return nil
 }
 
-// TestTrialThatBreaksTheLeader: the leader stops, the others continue, and so does the node when it is opened again.
+// TestTrialThatBreaksTheLeader: the leader stops, the others continue, and so does the node when it
+// is opened again.
 func TestTrialThatBreaksTheLeader(t *testing.T) {
 	testbed.Virtually(t, testTrialThatBreaksTheLeader)
 }
@@ -137,7 +139,8 @@ func testTrialThatBreaksTheLeader(t *testing.T) {
 	}
 }
 
-// TestFollowerWithoutRoomForAState stops when the state is complete, and loads it when it is opened with more room.
+// TestFollowerWithoutRoomForAState stops when the state is complete, and loads it when it is opened
+// with more room.
 func TestFollowerWithoutRoomForAState(t *testing.T) {
 	testbed.Virtually(t, testFollowerWithoutRoomForAState)
 }
@@ -172,7 +175,8 @@ func testFollowerWithoutRoomForAState(t *testing.T) {
 	c.WantStates("new")
 }
 
-// TestLeaderWithoutRoomForAState ends the restore at the first part that it can't store, before the rest fills the logs.
+// TestLeaderWithoutRoomForAState ends the restore at the first part that it can't store, before the
+// rest fills the logs.
 func TestLeaderWithoutRoomForAState(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool

@@ -182,7 +182,8 @@ func TestWitnessRefusesADivergedVoterUntilBothRestart(t *testing.T) {
 	})
 }
 
-// A node with another import must not answer a comparison with the state that it is about to give up.
+// A node with another import must not answer a comparison with the state that it is about to give
+// up.
 func TestImportThatIsReplacedIsNotCompared(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		source := newCopyable(t, func(*engine.Config) {})

@@ -76,7 +76,8 @@ func (f smallVolumeFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// afterLongAbsence returns a cluster whose node 3 is stopped, and has missed more than its volume holds.
+// afterLongAbsence returns a cluster whose node 3 is stopped, and has missed more than its volume
+// holds.
 func afterLongAbsence(t *testing.T, keep func(*engine.Config)) *large {
 	c := large{
 		padding:  smallVolumeBytes / 6,

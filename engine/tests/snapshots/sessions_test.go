@@ -27,8 +27,8 @@ type noState struct{}
 func (noState) WriteTo(io.Writer) (int64, error) { return 0, nil }
 func (noState) Close() error                     { return nil }
 
-// TestSnapshotCopiesNoSessions: while a snapshot is taken, the answers in sessions are in memory only once. Copying them would
-// block Apply for seconds.
+// TestSnapshotCopiesNoSessions: while a snapshot is taken, the answers in sessions are in memory
+// only once. Copying them would block Apply for seconds.
 func TestSnapshotCopiesNoSessions(t *testing.T) {
 	const sessions, answer = 400, 60_000
 	dir := t.TempDir()

@@ -86,7 +86,8 @@ func testSnapshotErrors(t *testing.T) {
 	}
 }
 
-// TestPurgedLogNeedsItsSnapshots: a state machine that can't load them would lack the purged entries.
+// TestPurgedLogNeedsItsSnapshots: a state machine that can't load them would lack the purged
+// entries.
 func TestPurgedLogNeedsItsSnapshots(t *testing.T) {
 	t.Parallel()
 	o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: true, Adjust: testbed.ManualSnapshots})

@@ -38,7 +38,8 @@ func (q *quota) used() (bytes int64) {
 	return bytes
 }
 
-// FreeBytes hides the free space, so the node takes the directories for one volume, and learns of the quota by failed writes.
+// FreeBytes hides the free space, so the node takes the directories for one volume, and learns of
+// the quota by failed writes.
 func (q *quota) FreeBytes(string) (int64, error) { return 0, errors.ErrUnsupported }
 
 func (q *quota) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
@@ -61,7 +62,8 @@ func (f quotaFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// TestSnapshotOnAFullDisk: damaged data that was set aside, the older snapshot and the kept log give way, each only if it must.
+// TestSnapshotOnAFullDisk: damaged data that was set aside, the older snapshot and the kept log
+// give way, each only if it must.
 func TestSnapshotOnAFullDisk(t *testing.T) { testbed.Virtually(t, testSnapshotOnAFullDisk) }
 
 func testSnapshotOnAFullDisk(t *testing.T) {
@@ -114,7 +116,8 @@ func testSnapshotOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestLeaderHealsItsLog: an old entry has rotted on the leader's disk when a follower needs it. The leader goes on, and opens again.
+// TestLeaderHealsItsLog: an old entry has rotted on the leader's disk when a follower needs it. The
+// leader goes on, and opens again.
 func TestLeaderHealsItsLog(t *testing.T) { testbed.Virtually(t, testLeaderHealsItsLog) }
 
 func testLeaderHealsItsLog(t *testing.T) {

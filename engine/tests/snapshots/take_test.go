@@ -48,8 +48,8 @@ func TestSnapshotPolicies(t *testing.T) {
 	}
 }
 
-// TestTriggerMissedDuringASnapshot: a snapshot that a caller or the policy requests while another one is written is taken
-// afterwards. Entries are applied meanwhile.
+// TestTriggerMissedDuringASnapshot: a snapshot that a caller or the policy requests while another
+// one is written is taken afterwards. Entries are applied meanwhile.
 func TestTriggerMissedDuringASnapshot(t *testing.T) {
 	testbed.Virtually(t, testTriggerMissedDuringASnapshot)
 }
@@ -106,7 +106,8 @@ func testTriggerMissedDuringASnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotHoldsExactlyItsEntries: entries that are applied while a snapshot is written are not in it.
+// TestSnapshotHoldsExactlyItsEntries: entries that are applied while a snapshot is written are not
+// in it.
 func TestSnapshotHoldsExactlyItsEntries(t *testing.T) {
 	testbed.Virtually(t, testSnapshotHoldsExactlyItsEntries)
 }
@@ -367,8 +368,8 @@ func TestSnapshotDirBelongsToOneNode(t *testing.T) {
 	})
 }
 
-// TestLogShrinksOnDisk: a purge frees disk space, except for SpareBytes, also after a restart. Entries that other nodes have
-// remain available.
+// TestLogShrinksOnDisk: a purge frees disk space, except for SpareBytes, also after a restart.
+// Entries that other nodes have remain available.
 func TestLogShrinksOnDisk(t *testing.T) { testbed.Virtually(t, testLogShrinksOnDisk) }
 
 func testLogShrinksOnDisk(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLaggingFollowerGetsASnapshot and continues after it, also with another leader and after a restart.
+// TestLaggingFollowerGetsASnapshot and continues after it, also with another leader and after a
+// restart.
 func TestLaggingFollowerGetsASnapshot(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -66,8 +67,8 @@ func TestLaggingFollowerGetsASnapshot(t *testing.T) {
 	})
 }
 
-// TestLearnerOfAnIdleLeader: the leader has purged its whole log, including the membership that adds the learner, and there are
-// no more writes.
+// TestLearnerOfAnIdleLeader: the leader has purged its whole log, including the membership that
+// adds the learner, and there are no more writes.
 func TestLearnerOfAnIdleLeader(t *testing.T) {
 	for _, tcp := range []bool{false, true} {
 		testbed.RunVirtually(t, fmt.Sprintf("tcp=%v", tcp), func(t *testing.T) {
@@ -138,7 +139,8 @@ func testWitnessPurgesItsLog(t *testing.T) {
 	}
 }
 
-// TestBrokenTransferIsResumed: the connection breaks repeatedly, and only data that was in flight is sent again.
+// TestBrokenTransferIsResumed: the connection breaks repeatedly, and only data that was in flight
+// is sent again.
 func TestBrokenTransferIsResumed(t *testing.T) { testbed.Virtually(t, testBrokenTransferIsResumed) }
 
 func testBrokenTransferIsResumed(t *testing.T) {

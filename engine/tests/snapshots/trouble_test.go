@@ -33,7 +33,8 @@ func snapshotFiles(t *testing.T, dir string) []string {
 	return names
 }
 
-// TestRestoreOfACutSource: a source that is cut off has not ended, even if it returns io.ErrUnexpectedEOF as io.ReadFull does.
+// TestRestoreOfACutSource: a source that is cut off has not ended, even if it returns
+// io.ErrUnexpectedEOF as io.ReadFull does.
 func TestRestoreOfACutSource(t *testing.T) {
 	t.Parallel()
 	sm := &testbed.Blob{}
@@ -83,7 +84,8 @@ func TestPanicOfACapturedState(t *testing.T) {
 	testbed.Put(t, r, []byte("y"))
 }
 
-// TestPanicOfAStateMachine: every error has it in one line, however many its value has, and the log has the stack once.
+// TestPanicOfAStateMachine: every error has it in one line, however many its value has, and the log
+// has the stack once.
 func TestPanicOfAStateMachine(t *testing.T) {
 	var lines bytes.Buffer
 	r := testbed.OpenAloneIn(t, t.TempDir(), &testbed.Blob{Applying: func(engine.Entry) error { panic("first\nsecond") }}, func(cfg *engine.Config) {
@@ -124,7 +126,8 @@ func TestPanicOfApplied(t *testing.T) {
 	testbed.Put(t, testbed.OpenAloneIn(t, dir, &testbed.Blob{}, nil), []byte("x"))
 }
 
-// TestFullDiskOfARestore: an incomplete state affects no node, and a leader without room for a state passes it to no other node.
+// TestFullDiskOfARestore: an incomplete state affects no node, and a leader without room for a
+// state passes it to no other node.
 func TestFullDiskOfARestore(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
@@ -240,8 +243,8 @@ func TestFailureOfApplyDuringClose(t *testing.T) {
 	}
 }
 
-// TestCloseDuringARestore: a node that loads a snapshot is not ready. Close waits for at most one chunk, and the interruption
-// is no failure of the state machine.
+// TestCloseDuringARestore: a node that loads a snapshot is not ready. Close waits for at most one
+// chunk, and the interruption is no failure of the state machine.
 func TestCloseDuringARestore(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -284,7 +287,8 @@ type deaf struct{}
 
 func (deaf) Apply([]engine.Entry, []engine.Result) error { return nil }
 
-// TestImportIsNotPassedOver: a state machine that can't load the imported state would begin with another one.
+// TestImportIsNotPassedOver: a state machine that can't load the imported state would begin with
+// another one.
 func TestImportIsNotPassedOver(t *testing.T) {
 	t.Parallel()
 	export, dir := t.TempDir(), filepath.Join(t.TempDir(), "new")

@@ -187,12 +187,14 @@ func (x *trialOfCall) trace() {
 	}
 }
 
-// overload offers three times the capacity. Most of the capacity must go to callers that still wait.
+// overload offers three times the capacity. Most of the capacity must go to callers that still
+// wait.
 func (x *trialOfCall) overload() {
 	const timeout = time.Second
 	inTime := 0
 	x.proposal.Data = make([]byte, 500)
-	// A call that can't leave must only outlast its deadline, which the backlog exceeds long before.
+	// A call that can't leave must only outlast its deadline, which the backlog exceeds long
+	// before.
 	settled, seconds := 4*time.Second, testenv.Sample(2, 4)
 	if !x.leaves {
 		settled = testenv.Sample(time.Second, settled)

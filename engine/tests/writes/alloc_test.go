@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/site"
 )
 
-// TestAllocationsOfTheGuidesCalls counts those of all three nodes. It must not run beside other tests.
+// TestAllocationsOfTheGuidesCalls counts those of all three nodes. It must not run beside other
+// tests.
 func TestAllocationsOfTheGuidesCalls(t *testing.T) {
 	if raceEnabled {
 		t.Skip("SKIPPED: under the race detector, sync.Pool drops values")

@@ -171,7 +171,8 @@ func TestSubmitAsyncLeavesWithItsContext(t *testing.T) {
 	})
 }
 
-// TestCallbacksThatEndTheirGoroutine: each does so, as t.Fatal would, both with a result and with an error.
+// TestCallbacksThatEndTheirGoroutine: each does so, as t.Fatal would, both with a result and with
+// an error.
 func TestCallbacksThatEndTheirGoroutine(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// BenchmarkPropose is a closed loop: each client proposes one entry at a time and waits until it is applied.
+// BenchmarkPropose is a closed loop: each client proposes one entry at a time and waits until it is
+// applied.
 func BenchmarkPropose(b *testing.B) {
 	for _, o := range []testbed.Options{{Memory: true}, {TCP: true}} {
 		for _, clients := range []int{1, 256} {
@@ -44,8 +45,9 @@ func closedLoop(b *testing.B, leader *engine.Raft, clients int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "put/s")
 }
 
-// BenchmarkStages is a closed loop of 256 clients with and without stage times, to show their cost. It is less than the noise,
-// so one variant samples a hundred times as many. The observer adds up under a lock, which costs about as much as a histogram.
+// BenchmarkStages is a closed loop of 256 clients with and without stage times, to show their cost.
+// It is less than the noise, so one variant samples a hundred times as many. The observer adds up
+// under a lock, which costs about as much as a histogram.
 func BenchmarkStages(b *testing.B) {
 	for _, memory := range []bool{true, false} {
 		for _, interval := range []time.Duration{-1, 5 * time.Microsecond, 500 * time.Microsecond} {

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLeaseByTheProgramsClock: a leader that is cut off answers by its lease until Config.Clock says that it has ended,
-// whatever the system's clock says.
+// TestLeaseByTheProgramsClock: a leader that is cut off answers by its lease until Config.Clock
+// says that it has ended, whatever the system's clock says.
 func TestLeaseByTheProgramsClock(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {

@@ -17,8 +17,8 @@ func (s sluggish) Apply(entries []engine.Entry, _ []engine.Result) error {
 	return nil
 }
 
-// TestCloseLeavesToTheNextStartWhatIsNotApplied: Close must not take much longer than CloseTimeout, or the process manager
-// kills the node.
+// TestCloseLeavesToTheNextStartWhatIsNotApplied: Close must not take much longer than CloseTimeout,
+// or the process manager kills the node.
 func TestCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T) {
 	eachCompression(t, testCloseLeavesToTheNextStartWhatIsNotApplied)
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// TestCallInManyFramesIsAnsweredOnce: when a node closes, some frames of one call are with the state machine, and others are
-// not committed. One goroutine must answer all of them, or the caller gets no answer, or two.
+// TestCallInManyFramesIsAnsweredOnce: when a node closes, some frames of one call are with the
+// state machine, and others are not committed. One goroutine must answer all of them, or the caller
+// gets no answer, or two.
 func TestCallInManyFramesIsAnsweredOnce(t *testing.T) {
 	testbed.Virtually(t, testCallInManyFramesIsAnsweredOnce)
 }
@@ -105,8 +106,9 @@ func TestStateMachineMayAskForMetricsWhileItsNodeCloses(t *testing.T) {
 	testbed.Within(t, "Close", done)
 }
 
-// TestNodeKnowsAloneWhatItKnewToBeCommitted: after a clean close, leaders and followers still know the last commits, even
-// without a later write. So a node that has lost the others has every answered write.
+// TestNodeKnowsAloneWhatItKnewToBeCommitted: after a clean close, leaders and followers still know
+// the last commits, even without a later write. So a node that has lost the others has every
+// answered write.
 func TestNodeKnowsAloneWhatItKnewToBeCommitted(t *testing.T) {
 	t.Parallel()
 	for _, backend := range []wal.Backend{wal.BackendDirect, wal.BackendTidwall} {
@@ -138,7 +140,8 @@ func proposedMany(c *testbed.Cluster, n int) bool {
 	return err == nil
 }
 
-// TestErrIsKnownAtOnce: when a proposal fails because the state machine did, Err already returns the reason.
+// TestErrIsKnownAtOnce: when a proposal fails because the state machine did, Err already returns
+// the reason.
 func TestErrIsKnownAtOnce(t *testing.T) { testbed.Virtually(t, testErrIsKnownAtOnce) }
 
 func testErrIsKnownAtOnce(t *testing.T) {

@@ -23,7 +23,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// waiting is a call that can't return before its context ends, and what its error says in addition to the context's.
+// waiting is a call that can't return before its context ends, and what its error says in addition
+// to the context's.
 type waiting struct {
 	name string // as in "Raft.Propose"
 	call func(context.Context) error

@@ -21,9 +21,10 @@ var (
 	costTime   = flag.Duration("cost.time", time.Second, "how long TestPeerCost measures each of the two clusters in a round")
 )
 
-// TestPeerCost measures how much a third node costs two others if it is dead, does not read, or was removed without knowing it.
-// It compares put/s with and without that node, interleaved, in a closed loop with 256 clients over TCP. The quorum has two
-// nodes either way, so any difference is caused by the third. It runs only if -cost.rounds is set.
+// TestPeerCost measures how much a third node costs two others if it is dead, does not read, or was
+// removed without knowing it. It compares put/s with and without that node, interleaved, in a
+// closed loop with 256 clients over TCP. The quorum has two nodes either way, so any difference is
+// caused by the third. It runs only if -cost.rounds is set.
 func TestPeerCost(t *testing.T) {
 	if *costRounds == 0 {
 		t.Skip("measures only with -cost.rounds above 0")
@@ -71,7 +72,8 @@ func steady(cfg *engine.Config) {
 	cfg.Logger = nil
 }
 
-// withRemoved starts two nodes and a third that was removed while it was away, and asks them for votes.
+// withRemoved starts two nodes and a third that was removed while it was away, and asks them for
+// votes.
 func withRemoved(t *testing.T) *testbed.Cluster {
 	var dir string
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Memory: true, Blind: true, Adjust: func(cfg *engine.Config) {
@@ -150,7 +152,8 @@ func shakeAsNode3(c net.Conn) {
 	}
 }
 
-// measure returns put/s of a closed loop with 256 clients, after warming up for a third of the time.
+// measure returns put/s of a closed loop with 256 clients, after warming up for a third of the
+// time.
 func measure(c *testbed.Cluster, d time.Duration) float64 {
 	const clients = 256
 	leader := c.Leader()

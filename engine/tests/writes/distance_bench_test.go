@@ -11,8 +11,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// BenchmarkDistance has round trips of 0, 1 and 30 ms between the nodes, with a closed loop and with a steady rate of
-// proposals. It shows whether the leader delays proposals too long to batch them.
+// BenchmarkDistance has round trips of 0, 1 and 30 ms between the nodes, with a closed loop and
+// with a steady rate of proposals. It shows whether the leader delays proposals too long to batch
+// them.
 func BenchmarkDistance(b *testing.B) {
 	for _, away := range []time.Duration{0, time.Millisecond, 30 * time.Millisecond} {
 		open := func(b *testing.B) *engine.Raft {

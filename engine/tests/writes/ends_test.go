@@ -41,7 +41,8 @@ func testInitializeWhoseCallerLeaves(t *testing.T) {
 	must(t, r.Initialize(t.Context(), m), "ErrInitialized", engine.FateNotDone)
 }
 
-// TestWhatANodeThatFailsHadNotTaken: proposals that had not reached the log certainly had no effect; the others may have.
+// TestWhatANodeThatFailsHadNotTaken: proposals that had not reached the log certainly had no
+// effect; the others may have.
 func TestWhatANodeThatFailsHadNotTaken(t *testing.T) {
 	testbed.Watched(t, testWhatANodeThatFailsHadNotTaken)
 }

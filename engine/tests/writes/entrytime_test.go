@@ -17,7 +17,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// queue is a state machine as a user may write it, without a clock, ticks or retries of its own: jobs that workers take for a while.
+// queue is a state machine as a user may write it, without a clock, ticks or retries of its own:
+// jobs that workers take for a while.
 //
 //	add JOB
 //	take WORKER   the answer is a job, which is the worker's until the lease ends
@@ -123,8 +124,9 @@ func newQueues(t *testing.T, o testbed.Options, lease time.Duration) (*testbed.C
 	return testbed.Start(t, o), queues
 }
 
-// TestDeadlinesPassInAQuietCluster: a job whose worker is gone becomes free although nobody writes, at the same time on all nodes, also on those
-// that have read it from a log or a snapshot, and under the next leader.
+// TestDeadlinesPassInAQuietCluster: a job whose worker is gone becomes free although nobody writes,
+// at the same time on all nodes, also on those that have read it from a log or a snapshot, and
+// under the next leader.
 func TestDeadlinesPassInAQuietCluster(t *testing.T) {
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
 		lease := 10 * time.Second
@@ -183,7 +185,8 @@ func TestDeadlinesPassInAQuietCluster(t *testing.T) {
 	})
 }
 
-// TestImportKeepsTheTime: entries behind an imported state are not earlier than those in it, even if the clock of the old cluster was ahead.
+// TestImportKeepsTheTime: entries behind an imported state are not earlier than those in it, even
+// if the clock of the old cluster was ahead.
 func TestImportKeepsTheTime(t *testing.T) {
 	t.Parallel()
 	began, ahead := time.Now(), atomic.Int64{}

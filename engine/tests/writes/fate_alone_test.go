@@ -182,7 +182,8 @@ func (b *brokenReader) Read(p []byte) (int, error) {
 	return b.of.Read(p)
 }
 
-// TestFatesOfOpen: a failed Open leaves the directory as it was, so that a node can be opened there.
+// TestFatesOfOpen: a failed Open leaves the directory as it was, so that a node can be opened
+// there.
 func TestFatesOfOpen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -233,7 +234,8 @@ var deafLink = codec.Link{
 	Verify: func(codec.NodeID, codec.Incarnation) error { return nil }, Deliver: func([]codec.Packet) {}, Down: func(codec.NodeID, codec.Lane) {},
 }
 
-// TestFatesOfSpecialNodes: witnesses, nodes that have applied nothing, and state machines that lack a requested method.
+// TestFatesOfSpecialNodes: witnesses, nodes that have applied nothing, and state machines that lack
+// a requested method.
 func TestFatesOfSpecialNodes(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

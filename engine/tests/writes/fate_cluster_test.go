@@ -43,7 +43,8 @@ func traces(c *testbed.Cluster) string {
 	return b.String()
 }
 
-// provoke makes the calls in order. Each must return its error with the outcome "not done", and change nothing.
+// provoke makes the calls in order. Each must return its error with the outcome "not done", and
+// change nothing.
 func provoke(c *testbed.Cluster, provocations ...provocation) {
 	c.T.Helper()
 	for _, p := range provocations {
@@ -199,7 +200,8 @@ func testCallsThatWaitAndEnd(t *testing.T) {
 	}
 }
 
-// TestUnknownMayBeEither: two proposals end with the same error; one is later applied everywhere, the other nowhere.
+// TestUnknownMayBeEither: two proposals end with the same error; one is later applied everywhere,
+// the other nowhere.
 func TestUnknownMayBeEither(t *testing.T) {
 	for _, another := range []bool{false, true} {
 		t.Run(fmt.Sprintf("another leader: %v", another), func(t *testing.T) {

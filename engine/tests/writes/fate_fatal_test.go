@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// TestLeaderThatLeavesTakesNothing: a leader that waits for the commit of its own removal is no longer a voter.
+// TestLeaderThatLeavesTakesNothing: a leader that waits for the commit of its own removal is no
+// longer a voter.
 func TestLeaderThatLeavesTakesNothing(t *testing.T) {
 	testbed.Watched(t, testLeaderThatLeavesTakesNothing)
 }
@@ -69,7 +70,8 @@ func TestLogOfAWitness(t *testing.T) {
 	must(t, err, "ErrWitnessLog", engine.FateNotDone)
 }
 
-// TestWhatStopsANode: a leader's log contradicts committed entries. All later calls return that error.
+// TestWhatStopsANode: a leader's log contradicts committed entries. All later calls return that
+// error.
 func TestWhatStopsANode(t *testing.T) {
 	t.Parallel()
 	net := netio.NewNetwork()

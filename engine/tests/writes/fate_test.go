@@ -93,7 +93,8 @@ var each = map[string]struct {
 	"OtherClusterError":     {&engine.OtherClusterError{}, engine.FateNotDone},
 }
 
-// TestClassOf: a program that goes by the class never repeats a call that may have taken effect, and a wrapped error keeps its class.
+// TestClassOf: a program that goes by the class never repeats a call that may have taken effect,
+// and a wrapped error keeps its class.
 func TestClassOf(t *testing.T) {
 	t.Parallel()
 	for name, e := range each {
@@ -210,8 +211,9 @@ var innerErrors = map[string]string{
 	"netio.ErrUntrusted":            "in PeerRefused, and in the log's lines",
 }
 
-// TestErrorsAreInTheTable: every exported error of package engine, and every returned error of another package, has one row in docs/errors.md,
-// with the outcome that FateOf returns, and a case above.
+// TestErrorsAreInTheTable: every exported error of package engine, and every returned error of
+// another package, has one row in docs/errors.md, with the outcome that FateOf returns, and a case
+// above.
 func TestErrorsAreInTheTable(t *testing.T) {
 	t.Parallel()
 	table := errorTable(t)
@@ -289,7 +291,8 @@ func errorTable(t *testing.T) map[string][][2]string {
 	return table
 }
 
-// declaredErrors returns the exported errors that a package declares, recognized by their names, and the aliases among them.
+// declaredErrors returns the exported errors that a package declares, recognized by their names,
+// and the aliases among them.
 func declaredErrors(t *testing.T, folder string) (names []string, aliases map[string]bool) {
 	t.Helper()
 	aliases = map[string]bool{}
@@ -347,8 +350,8 @@ func errorType(d *ast.FuncDecl) string {
 	return strings.TrimPrefix(types.ExprString(d.Recv.List[0].Type), "*")
 }
 
-// elsewhereProven names, by file below engine, the tests for errors that don't occur in fate_cluster_test.go, fate_alone_test.go and
-// fate_fatal_test.go.
+// elsewhereProven names, by file below engine, the tests for errors that don't occur in
+// fate_cluster_test.go, fate_alone_test.go and fate_fatal_test.go.
 var elsewhereProven = map[string]string{
 	"WitnessQuorumError":          "tests/membership/witness_test.go TestWitnessIsAddedAndRemoved",
 	"IncarnationError":            "tests/membership/comeback_test.go TestNodeWithAnEmptyDiskIsRefused",
@@ -369,7 +372,8 @@ var elsewhereProven = map[string]string{
 	"consensus.ErrTermsExhausted": "consensus/election_test.go TestTermsRunOut",
 }
 
-// TestFatesAreProven: for each error in the table, a test produces it on a real node and checks the outcome.
+// TestFatesAreProven: for each error in the table, a test produces it on a real node and checks the
+// outcome.
 func TestFatesAreProven(t *testing.T) {
 	t.Parallel()
 	var here []byte

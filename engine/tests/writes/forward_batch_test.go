@@ -111,7 +111,8 @@ func (c crowdAtFollower) neverSent() {
 	})
 }
 
-// refusedInTime: the calls whose deadline comes after the stall neither delay the refusal of the others, nor share it.
+// refusedInTime: the calls whose deadline comes after the stall neither delay the refusal of the
+// others, nor share it.
 func (c crowdAtFollower) refusedInTime() {
 	for _, longer := range []time.Duration{1200 * time.Millisecond, time.Minute} {
 		c.stallLeader(1100 * time.Millisecond)

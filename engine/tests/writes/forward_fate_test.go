@@ -32,7 +32,8 @@ func gatedCluster(t *testing.T) (c *testbed.Cluster, open func(), entered map[co
 	return c, open, entered
 }
 
-// TestStrangersProposeNothing: the leader accepts no forwarded proposal from a node that was removed or never was a member.
+// TestStrangersProposeNothing: the leader accepts no forwarded proposal from a node that was
+// removed or never was a member.
 func TestStrangersProposeNothing(t *testing.T) {
 	t.Parallel()
 	net, log := netio.NewNetwork(), engine.MemoryLog()
@@ -77,7 +78,8 @@ func testCloseWaitsForForwardedProposals(t *testing.T) {
 	}
 }
 
-// TestDoGoesOnWhenItsLeaderCloses: a closing leader refuses the command, and the next one answers it.
+// TestDoGoesOnWhenItsLeaderCloses: a closing leader refuses the command, and the next one answers
+// it.
 func TestDoGoesOnWhenItsLeaderCloses(t *testing.T) {
 	testbed.Watched(t, testDoGoesOnWhenItsLeaderCloses)
 }
@@ -117,8 +119,8 @@ func testDoGoesOnWhenItsLeaderCloses(t *testing.T) {
 	c.Once(2)
 }
 
-// TestDeposedLeaderRefusesWhatWaitsForItsDisk: proposals that wait for room are refused once the leadership is lost, even if
-// the disk does not recover and no election wakes the loop.
+// TestDeposedLeaderRefusesWhatWaitsForItsDisk: proposals that wait for room are refused once the
+// leadership is lost, even if the disk does not recover and no election wakes the loop.
 func TestDeposedLeaderRefusesWhatWaitsForItsDisk(t *testing.T) {
 	testbed.Watched(t, testDeposedLeaderRefusesWhatWaitsForItsDisk)
 }
@@ -186,8 +188,9 @@ func TestDeposedLeaderDoesNotForwardWhatItAppended(t *testing.T) {
 	})
 }
 
-// TestEveryForwardedCallEnds: callers without deadlines propose at every node while connections break in either direction, the
-// leadership moves, leaders are forgotten and nodes close. Every call returns, and nothing is left waiting.
+// TestEveryForwardedCallEnds: callers without deadlines propose at every node while connections
+// break in either direction, the leadership moves, leaders are forgotten and nodes close. Every
+// call returns, and nothing is left waiting.
 func TestEveryForwardedCallEnds(t *testing.T) { testbed.Virtually(t, testEveryForwardedCallEnds) }
 
 func testEveryForwardedCallEnds(t *testing.T) {

@@ -77,7 +77,8 @@ func mustBeUnknown(t *testing.T, err, cause error) {
 	}
 }
 
-// TestLostAnswerIsUnknown: the leader's answer is lost. The proposal is applied once, since it is not sent again.
+// TestLostAnswerIsUnknown: the leader's answer is lost. The proposal is applied once, since it is
+// not sent again.
 func TestLostAnswerIsUnknown(t *testing.T) {
 	t.Parallel()
 	for _, tcp := range []bool{false, true} {
@@ -164,8 +165,8 @@ func TestForwardWithoutLeader(t *testing.T) {
 	}
 }
 
-// TestForwardingSessionAcrossFailover: clients at a follower propose while leaders change. Every command is applied once, and
-// each client gets its own answer.
+// TestForwardingSessionAcrossFailover: clients at a follower propose while leaders change. Every
+// command is applied once, and each client gets its own answer.
 func TestForwardingSessionAcrossFailover(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -252,8 +253,8 @@ func (p *rawPeer) send(payload []byte) {
 	p.net.Send(codec.LaneAppend, []codec.Packet{{Node: 1, Message: m, Data: codec.SealData(body)}})
 }
 
-// join makes the peer a learner of the cluster that node 1 leads. It names the peer's incarnation, or the leader would record
-// it by an entry of its own.
+// join makes the peer a learner of the cluster that node 1 leads. It names the peer's incarnation,
+// or the leader would record it by an entry of its own.
 func (p *rawPeer) join(r *engine.Raft) {
 	p.t.Helper()
 	if _, err := r.ChangeMembership(p.t.Context(), engine.AddLearner(codec.Node{ID: 2, Incarnation: codec.Incarnation{2}})); err != nil {
@@ -422,7 +423,8 @@ func TestFollowerRefusesForwardedProposals(t *testing.T) {
 	}
 }
 
-// TestForwardedProposalThatNobodyGot: its caller gives up while no leader is known, and is told that it certainly did not happen, and why.
+// TestForwardedProposalThatNobodyGot: its caller gives up while no leader is known, and is told
+// that it certainly did not happen, and why.
 func TestForwardedProposalThatNobodyGot(t *testing.T) {
 	testbed.Virtually(t, testForwardedProposalThatNobodyGot)
 }

@@ -43,7 +43,8 @@ func eachHandOver(t *testing.T, names []string, test func(t *testing.T, m mode, 
 
 var allHandOvers = []string{"transfer", "removal", "demotion", "priority", "close"}
 
-// rows is a series of writes. Invariant: the rows that succeeded come before those that were refused.
+// rows is a series of writes. Invariant: the rows that succeeded come before those that were
+// refused.
 type rows struct {
 	answers       sync.WaitGroup
 	done, refused int
@@ -73,7 +74,8 @@ func writeRows(t *testing.T, leader *engine.Raft, n int, bulk bool) *rows {
 	return r
 }
 
-// checkNextLeader fails the test if the next leader has inherited a backlog, or other rows than those that succeeded.
+// checkNextLeader fails the test if the next leader has inherited a backlog, or other rows than
+// those that succeeded.
 func (r *rows) checkNextLeader(t *testing.T, c *testbed.Cluster) {
 	t.Helper()
 	r.answers.Wait()
@@ -124,7 +126,8 @@ func TestHandOverServesABacklogWithinItsCallersTime(t *testing.T) {
 	})
 }
 
-// TestTransferLeavesAStateMachineThatHangs: its backlog would never end, and nothing else limits the wait.
+// TestTransferLeavesAStateMachineThatHangs: its backlog would never end, and nothing else limits
+// the wait.
 func TestTransferLeavesAStateMachineThatHangs(t *testing.T) {
 	t.Parallel()
 	eachCompression(t, func(t *testing.T, m mode) {
@@ -226,7 +229,8 @@ func TestTransferLeavesAHungStateMachineAtOnce(t *testing.T) {
 	})
 }
 
-// TestCancelledTransferDoesNotHappenMuchLater: its caller was told that node 1 leads, and can't stop it.
+// TestCancelledTransferDoesNotHappenMuchLater: its caller was told that node 1 leads, and can't
+// stop it.
 func TestCancelledTransferDoesNotHappenMuchLater(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -261,8 +265,8 @@ func TestHandOverFinishesFewBulkWrites(t *testing.T) {
 	})
 }
 
-// TestTransferGoesAtThePaceOfAFasterTarget: with the smaller factor, the leader's state machine falls
-// behind by more than DiskStallTimeout before the last row is in the log.
+// TestTransferGoesAtThePaceOfAFasterTarget: with the smaller factor, the leader's state machine
+// falls behind by more than DiskStallTimeout before the last row is in the log.
 func TestTransferGoesAtThePaceOfAFasterTarget(t *testing.T) {
 	t.Parallel()
 	const backlog = 40 * time.Second

@@ -33,7 +33,8 @@ func (g countedGroup) ReadFrame(index codec.Index, done func(codec.Frame, error)
 	g.GroupLog.ReadFrame(index, done)
 }
 
-// writeMany writes a log for node 1: frames with one small entry each, after a membership of these nodes.
+// writeMany writes a log for node 1: frames with one small entry each, after a membership of these
+// nodes.
 func writeMany(tb testing.TB, frames int, nodes ...codec.Node) wal.Config {
 	tb.Helper()
 	cfg := wal.Config{Dir: tb.TempDir(), ClusterID: "test", Node: 1, RecentBytesMax: 1 << 20}
@@ -74,8 +75,8 @@ func openWAL(tb testing.TB, cfg wal.Config) *wal.Log {
 	return l
 }
 
-// TestManySmallFramesAreReadTogether: a log of single writes is read many frames at a time, for the state machine, for a new
-// follower, and by ReadLog.
+// TestManySmallFramesAreReadTogether: a log of single writes is read many frames at a time, for the
+// state machine, for a new follower, and by ReadLog.
 func TestManySmallFramesAreReadTogether(t *testing.T) {
 	testbed.Virtually(t, testManySmallFramesAreReadTogether)
 }
@@ -128,7 +129,8 @@ func (s lastEntry) Apply(entries []engine.Entry, _ []engine.Result) error {
 	return nil
 }
 
-// BenchmarkManyFrames opens a node with a million frames of one small entry, until all are applied, and reads that log.
+// BenchmarkManyFrames opens a node with a million frames of one small entry, until all are applied,
+// and reads that log.
 func BenchmarkManyFrames(b *testing.B) {
 	const frames = 1_000_000
 	cfg := writeMany(b, frames, codec.Node{ID: 1})

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/netio"
 )
 
-// TestOnDiskIsGivenOnlyWhatItLacks: after a restart, an on-disk state machine continues after its last stored entry.
+// TestOnDiskIsGivenOnlyWhatItLacks: after a restart, an on-disk state machine continues after its
+// last stored entry.
 func TestOnDiskIsGivenOnlyWhatItLacks(t *testing.T) {
 	testbed.Virtually(t, testOnDiskIsGivenOnlyWhatItLacks)
 }
@@ -40,8 +41,8 @@ func testOnDiskIsGivenOnlyWhatItLacks(t *testing.T) {
 	}
 }
 
-// TestOnDiskWaitsForItsOwnLog: an entry that others have committed is not applied to an on-disk state machine before this
-// node's log has it durably.
+// TestOnDiskWaitsForItsOwnLog: an entry that others have committed is not applied to an on-disk
+// state machine before this node's log has it durably.
 func TestOnDiskWaitsForItsOwnLog(t *testing.T) { testbed.Watched(t, testOnDiskWaitsForItsOwnLog) }
 
 func testOnDiskWaitsForItsOwnLog(t *testing.T) {

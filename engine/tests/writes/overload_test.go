@@ -20,7 +20,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// capacity is the number of entries per second that the state machines of these tests apply, in virtual time.
+// capacity is the number of entries per second that the state machines of these tests apply, in
+// virtual time.
 const capacity = 500
 
 func startCostly(t *testing.T, o testbed.Options) (*testbed.Cluster, map[codec.NodeID]*testbed.Costly) {
@@ -35,7 +36,8 @@ func startCostly(t *testing.T, o testbed.Options) (*testbed.Cluster, map[codec.N
 	return c, machines
 }
 
-// offered is the outcome of writes that arrive at a fixed rate, each attempt with a deadline of a second.
+// offered is the outcome of writes that arrive at a fixed rate, each attempt with a deadline of a
+// second.
 type offered struct {
 	mu                     sync.Mutex
 	answered, failed       int
@@ -45,7 +47,8 @@ type offered struct {
 
 var writeNumbers atomic.Int64
 
-// padded returns a number, and spaces up to a size. A width in a format takes several times as long.
+// padded returns a number, and spaces up to a size. A width in a format takes several times as
+// long.
 func padded(number, size int) []byte {
 	text := strconv.Itoa(number)
 	data := bytes.Repeat([]byte{' '}, max(size, len(text)))
@@ -96,7 +99,8 @@ func (o *offered) attempt(t *testing.T, write func(context.Context, []byte) erro
 	return false
 }
 
-// checkNotDone fails the test if a write was applied although its error said that it did not happen.
+// checkNotDone fails the test if a write was applied although its error said that it did not
+// happen.
 func (o *offered) checkNotDone(t *testing.T, c *testbed.Cluster) {
 	t.Helper()
 	c.Propose("last")
@@ -133,7 +137,8 @@ func awaitCallback(ctx context.Context, r *engine.Raft, p engine.Proposal) error
 	return &engine.UnknownError{Cause: ctx.Err()} // too late for its client
 }
 
-// hangingUp turns the deadline of each write into a cancellation, under the server's own deadline of 5 s.
+// hangingUp turns the deadline of each write into a cancellation, under the server's own deadline
+// of 5 s.
 func hangingUp(write func(context.Context, []byte) error) func(context.Context, []byte) error {
 	return func(client context.Context, data []byte) error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(client), 5*time.Second)
@@ -148,8 +153,8 @@ func eachPath(t *testing.T, test pathTest) { onPaths(t, allPaths, test) }
 
 var allPaths = []string{"leader", "forwarded", "far", "session", "async"}
 
-// sampledPaths is for tests of how a window recovers. The default form has the leader's window and a
-// follower's. The other paths share the leader's, and the tests that use [eachPath] cover them.
+// sampledPaths is for tests of how a window recovers. The default form has the leader's window and
+// a follower's. The other paths share the leader's, and the tests that use [eachPath] cover them.
 func sampledPaths() []string { return testenv.Sample([]string{"leader", "forwarded"}, allPaths) }
 
 type pathTest func(*testing.T, *testbed.Cluster, map[codec.NodeID]*testbed.Costly, func(context.Context, []byte) error)
@@ -249,7 +254,8 @@ func TestNoAdaptiveAdmission(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				m := leader.Metrics()
 				o := <-result
-				// Each entry counts its 100 bytes and 192 more. One round's writes may exceed the limit.
+				// Each entry counts its 100 bytes and 192 more. One round's writes may exceed the
+				// limit.
 				if unapplied := int(m.Lags.UnappliedEntries) * 292; unapplied > bytesMax*5/4 {
 					t.Errorf("%d bytes are unapplied, want about %d at most", unapplied, bytesMax)
 				}
@@ -282,8 +288,8 @@ func TestWritesRecoverFromAStall(t *testing.T) {
 	})
 }
 
-// TestBurstsBelowTheCapacityAreNotRefused: each burst takes most of its deadline. One caller that misses its own changes
-// nothing for the others.
+// TestBurstsBelowTheCapacityAreNotRefused: each burst takes most of its deadline. One caller that
+// misses its own changes nothing for the others.
 func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 	t.Parallel()
 	eachPath(t, func(t *testing.T, _ *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
@@ -306,7 +312,8 @@ func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 	})
 }
 
-// TestOverloadEndsForClientsThatHangUp: their deadlines say nothing. A caller that stays gets its answer all the same.
+// TestOverloadEndsForClientsThatHangUp: their deadlines say nothing. A caller that stays gets its
+// answer all the same.
 func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 	t.Parallel()
 	for tenths, paths := range map[int][]string{12: allPaths, 100: testenv.Sample(allPaths[:1], allPaths)} {
@@ -335,7 +342,8 @@ func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 	}
 }
 
-// TestWorkersWithEnoughTimeRecoverFromAPause: they need 0.7 s of their second, so their backlog never ends.
+// TestWorkersWithEnoughTimeRecoverFromAPause: they need 0.7 s of their second, so their backlog
+// never ends.
 func TestWorkersWithEnoughTimeRecoverFromAPause(t *testing.T) {
 	t.Parallel()
 	onPaths(t, sampledPaths(), func(t *testing.T, c *testbed.Cluster, machines map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {
@@ -433,8 +441,8 @@ func TestBulkTakesWhatIsLeft(t *testing.T) {
 	}
 }
 
-// TestBulkWritesStartSmall: cheap writes before it, even bulk ones, say nothing of its cost. A hook does
-// not let it into the log either.
+// TestBulkWritesStartSmall: cheap writes before it, even bulk ones, say nothing of its cost. A hook
+// does not let it into the log either.
 func TestBulkWritesStartSmall(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -460,7 +468,8 @@ func TestBulkWritesStartSmall(t *testing.T) {
 	})
 }
 
-// TestCommitHookDoesNotHideAnOverload: such writes find room however far the state machine is behind.
+// TestCommitHookDoesNotHideAnOverload: such writes find room however far the state machine is
+// behind.
 func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
 	t.Parallel()
 	for _, call := range []string{"blocking", "asynchronous", "hangs up"} {
@@ -500,7 +509,8 @@ func TestCommitHookDoesNotHideAnOverload(t *testing.T) {
 	}
 }
 
-// TestLeavingAtTheCommitIsNoOverload: such a server answers its client from the hook, which ends the request.
+// TestLeavingAtTheCommitIsNoOverload: such a server answers its client from the hook, which ends
+// the request.
 func TestLeavingAtTheCommitIsNoOverload(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -552,7 +562,8 @@ func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 					})
 				}
 				workers.Wait()
-				// A write may have to wait for the call before its own, and a forwarded one travels twice.
+				// A write may have to wait for the call before its own, and a forwarded one travels
+				// twice.
 				each := clients * seconds * time.Second / time.Duration(max(1, answered.Load()))
 				if want := (2*c.call + time.Duration(at)*c.away) * 11 / 10; each > want {
 					t.Errorf("with %+v, a write at node %d takes %v, want at most %v", c, at, each, want)
@@ -562,8 +573,8 @@ func TestFixedCostsDoNotShrinkTheWindow(t *testing.T) {
 	}
 }
 
-// TestForwardedWritesWaitInOrder: a large one waits for its turn, and small ones wait behind it. That also holds if the
-// leader's limit is lower than the follower's.
+// TestForwardedWritesWaitInOrder: a large one waits for its turn, and small ones wait behind it.
+// That also holds if the leader's limit is lower than the follower's.
 func TestForwardedWritesWaitInOrder(t *testing.T) {
 	t.Parallel()
 	for _, leaderLimit := range []int{2000, 1000} {
@@ -595,7 +606,8 @@ func TestForwardedWritesWaitInOrder(t *testing.T) {
 	}
 }
 
-// TestCancelledForwardIsNotAppended: the leader drops it from its queue, although it has no deadline.
+// TestCancelledForwardIsNotAppended: the leader drops it from its queue, although it has no
+// deadline.
 func TestCancelledForwardIsNotAppended(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -619,7 +631,8 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 	})
 }
 
-// TestCloseAnswersCallsInTheQueue: they were accepted, so Close waits for them as for those in the log.
+// TestCloseAnswersCallsInTheQueue: they were accepted, so Close waits for them as for those in the
+// log.
 func TestCloseAnswersCallsInTheQueue(t *testing.T) {
 	t.Parallel()
 	eachCompression(t, func(t *testing.T, m mode) {

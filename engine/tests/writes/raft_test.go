@@ -100,8 +100,8 @@ func testFollowerNamesTheLeader(t *testing.T) {
 	}
 }
 
-// TestWaitLeaderTellsWhereTheLeaderIs, also on nodes that hear it before they have the membership: those of a new cluster, and
-// an added one.
+// TestWaitLeaderTellsWhereTheLeaderIs, also on nodes that hear it before they have the membership:
+// those of a new cluster, and an added one.
 func TestWaitLeaderTellsWhereTheLeaderIs(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.New(t, testbed.Options{Memory: true})
@@ -196,8 +196,9 @@ func testClusterRestartsWithEverythingItAcknowledged(t *testing.T) {
 	}
 }
 
-// TestNodeThatWasAwayCatchesUp restarts the leader repeatedly. Each time another node takes over, and the returning one gets
-// the missing entries from the others' disks, since they keep little in memory.
+// TestNodeThatWasAwayCatchesUp restarts the leader repeatedly. Each time another node takes over,
+// and the returning one gets the missing entries from the others' disks, since they keep little in
+// memory.
 func TestNodeThatWasAwayCatchesUp(t *testing.T) {
 	testbed.Virtually(t, testNodeThatWasAwayCatchesUp)
 }
@@ -475,8 +476,8 @@ func testBusyWhenNobodyCommits(t *testing.T) {
 	}
 }
 
-// TestNoAllocationPerEntryOnTheLeader counts all allocations of the process, with three nodes in memory, for each entry that is
-// proposed, committed, applied and answered.
+// TestNoAllocationPerEntryOnTheLeader counts all allocations of the process, with three nodes in
+// memory, for each entry that is proposed, committed, applied and answered.
 func TestNoAllocationPerEntryOnTheLeader(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector makes sync.Pool allocate")

@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestReadsSeeWhatWasAcknowledged: on every node, by every kind of read, right after each acknowledgement.
+// TestReadsSeeWhatWasAcknowledged: on every node, by every kind of read, right after each
+// acknowledgement.
 func TestReadsSeeWhatWasAcknowledged(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -52,7 +53,8 @@ func TestReadsSeeWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// TestReadersShareRounds: thousands of reads that wait while nothing can be confirmed share very few round trips.
+// TestReadersShareRounds: thousands of reads that wait while nothing can be confirmed share very
+// few round trips.
 func TestReadersShareRounds(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.LongTimeouts})
@@ -83,8 +85,8 @@ func TestReadersShareRounds(t *testing.T) {
 	})
 }
 
-// TestReadGoesOnWithTheNextLeader: the leader is cut off while reads wait on it and on a follower. The next leader's entries
-// answer them.
+// TestReadGoesOnWithTheNextLeader: the leader is cut off while reads wait on it and on a follower.
+// The next leader's entries answer them.
 func TestReadGoesOnWithTheNextLeader(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {

@@ -56,8 +56,8 @@ func TestReadLogReturnsWhatIsCommitted(t *testing.T) {
 	})
 }
 
-// TestReadLogLeavesOutWhatIsNotCommitted: an uncommitted entry needs a leader without followers, since a batch in one frame is
-// committed as a whole.
+// TestReadLogLeavesOutWhatIsNotCommitted: an uncommitted entry needs a leader without followers,
+// since a batch in one frame is committed as a whole.
 func TestReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {
 	testbed.Watched(t, testReadLogLeavesOutWhatIsNotCommitted)
 }

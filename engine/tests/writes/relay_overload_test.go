@@ -34,7 +34,8 @@ func relayedWrite(r *engine.Raft, size int) site.Call {
 	}
 }
 
-// TestOverloadedLeaderOfLevel4: it can't refuse late batches, so a follower must not keep its queue full.
+// TestOverloadedLeaderOfLevel4: it can't refuse late batches, so a follower must not keep its queue
+// full.
 func TestOverloadedLeaderOfLevel4(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
@@ -50,8 +51,8 @@ func TestOverloadedLeaderOfLevel4(t *testing.T) {
 	})
 }
 
-// TestDistantLeaderOfLevel4: a path that takes most of the deadline is no queue, so refusals must end
-// after pauses of the network.
+// TestDistantLeaderOfLevel4: a path that takes most of the deadline is no queue, so refusals must
+// end after pauses of the network.
 func TestDistantLeaderOfLevel4(t *testing.T) {
 	far := site.Spec{RoundTrip: 140 * time.Millisecond, SyncTime: 2 * time.Millisecond}
 	near := site.Spec{RoundTrip: time.Millisecond, SyncTime: far.SyncTime}

@@ -56,7 +56,8 @@ func (s *stream) write(n int) {
 	}
 }
 
-// succeeds checks that each write has got its own result, in order, from a register that has no others.
+// succeeds checks that each write has got its own result, in order, from a register that has no
+// others.
 func (s *stream) succeeds() {
 	s.t.Helper()
 	s.waiting.Wait()
@@ -105,7 +106,8 @@ func TestFollowerPipelines(t *testing.T) {
 	}
 }
 
-// TestPipelineSurvivesTransfers to and from the caller's node, and between the two others, without a failure.
+// TestPipelineSurvivesTransfers to and from the caller's node, and between the two others, without
+// a failure.
 func TestPipelineSurvivesTransfers(t *testing.T) {
 	for _, level := range []engine.Level{codec.Level1, codec.Level3, codec.Level4} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
@@ -142,8 +144,8 @@ func TestWritesAfterLostOnes(t *testing.T) {
 				c := relayCluster(t, nil)
 				leader, follower := c.Follower()
 				s := &stream{t: t, node: follower}
-				// Only the third write may reveal the break. Once the follower knows of it, it holds
-				// writes back, and they are not lost.
+				// Only the third write may reveal the break. Once the follower knows of it, it
+				// holds writes back, and they are not lost.
 				c.Cables.Silent.Store(true)
 				c.Cables.Part([]codec.NodeID{leader.NodeID()}, []codec.NodeID{follower.NodeID()})
 				s.write(2)
@@ -169,7 +171,8 @@ func TestWritesAfterLostOnes(t *testing.T) {
 	}
 }
 
-// TestLateBatchMeetsALaterLeadership of the node that it was sent to, after a later write has succeeded elsewhere.
+// TestLateBatchMeetsALaterLeadership of the node that it was sent to, after a later write has
+// succeeded elsewhere.
 func TestLateBatchMeetsALaterLeadership(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)
@@ -211,7 +214,8 @@ func TestPipelineWithoutALeader(t *testing.T) {
 	})
 }
 
-// TestPipelineIsBounded while the leader's state machine hangs, or that of the follower, whose goroutine runs the callbacks.
+// TestPipelineIsBounded while the leader's state machine hangs, or that of the follower, whose
+// goroutine runs the callbacks.
 func TestPipelineIsBounded(t *testing.T) {
 	for _, hangs := range []string{"leader", "follower"} {
 		t.Run(hangs, func(t *testing.T) {
@@ -404,7 +408,8 @@ func TestFullLeaderMakesNoHoles(t *testing.T) {
 	})
 }
 
-// wasApplied checks that the entries are the writes that have succeeded, in the order of their calls.
+// wasApplied checks that the entries are the writes that have succeeded, in the order of their
+// calls.
 func (s *stream) wasApplied(entries []string) {
 	s.t.Helper()
 	var got, want []int
@@ -456,7 +461,8 @@ func TestWritesOfABatchLeaveAlone(t *testing.T) {
 	}
 }
 
-// TestReconnectWaitsForTheLevel: later batches could overtake a write in the message for old leaders.
+// TestReconnectWaitsForTheLevel: later batches could overtake a write in the message for old
+// leaders.
 func TestReconnectWaitsForTheLevel(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := relayCluster(t, nil)

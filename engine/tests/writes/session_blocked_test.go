@@ -63,7 +63,8 @@ func TestBlockedSessionLogsOnce(t *testing.T) {
 	}
 }
 
-// TestAbandonedDoIsLogged: a command blocks the session once its Do has returned without an outcome.
+// TestAbandonedDoIsLogged: a command blocks the session once its Do has returned without an
+// outcome.
 func TestAbandonedDoIsLogged(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		lines, sm := &testbed.LogLines{}, testbed.NewCostly()

@@ -67,13 +67,14 @@ func testDoHeedsItsContextBetweenAttempts(t *testing.T) {
 	}
 }
 
-// endedBy reports whether an error means that nothing happened because a context had ended with that cause.
+// endedBy reports whether an error means that nothing happened because a context had ended with
+// that cause.
 func endedBy(err, cause error) bool {
 	return errors.Is(err, context.Canceled) && errors.Is(err, cause) && engine.FateOf(err) == engine.FateNotDone
 }
 
-// TestCauseOfAContextSettlesNothing: a program may cancel calls with the error of another one as the cause. That error says
-// nothing about their outcome.
+// TestCauseOfAContextSettlesNothing: a program may cancel calls with the error of another one as
+// the cause. That error says nothing about their outcome.
 func TestCauseOfAContextSettlesNothing(t *testing.T) {
 	t.Parallel()
 	for name, cause := range map[string]error{

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestOpenSessionWaitsForALeader with Forwarding, until its context ends. Without it, the error names the leader.
+// TestOpenSessionWaitsForALeader with Forwarding, until its context ends. Without it, the error
+// names the leader.
 func TestOpenSessionWaitsForALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := patient(t)
@@ -50,7 +51,8 @@ func TestOpenSessionWaitsForALeader(t *testing.T) {
 	})
 }
 
-// TestRemovedNodeEndsASessionsAttempts: calls don't wait for a leader on a node that will never have one.
+// TestRemovedNodeEndsASessionsAttempts: calls don't wait for a leader on a node that will never
+// have one.
 func TestRemovedNodeEndsASessionsAttempts(t *testing.T) {
 	testbed.Virtually(t, testRemovedNodeEndsASessionsAttempts)
 }
@@ -75,7 +77,8 @@ func testRemovedNodeEndsASessionsAttempts(t *testing.T) {
 	}
 }
 
-// TestForwardTimeoutEndsOneAttempt: a session's command waits for the next leader for as long as its context allows.
+// TestForwardTimeoutEndsOneAttempt: a session's command waits for the next leader for as long as
+// its context allows.
 func TestForwardTimeoutEndsOneAttempt(t *testing.T) {
 	testbed.Virtually(t, testForwardTimeoutEndsOneAttempt)
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestRetryAcrossFailoverIsAppliedOnce: many goroutines share a session while their leader is cut off. Each open command is
-// repeated at the next leader until it is answered. In the end, every node has applied every command once, and each caller has
-// its own answer.
+// TestRetryAcrossFailoverIsAppliedOnce: many goroutines share a session while their leader is cut
+// off. Each open command is repeated at the next leader until it is answered. In the end, every
+// node has applied every command once, and each caller has its own answer.
 func TestRetryAcrossFailoverIsAppliedOnce(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
@@ -86,8 +86,8 @@ func TestRetryAcrossFailoverIsAppliedOnce(t *testing.T) {
 	})
 }
 
-// deposed returns the state of a session with an open command "lost?", which was proposed to a leader that could no longer
-// commit it, and its serial number.
+// deposed returns the state of a session with an open command "lost?", which was proposed to a
+// leader that could no longer commit it, and its serial number.
 func deposed(t *testing.T, c *testbed.Cluster) (engine.SessionState, uint64) {
 	t.Helper()
 	old := c.Leader()
@@ -118,7 +118,8 @@ func TestOpenCommandGoesOnAtTheNextLeader(t *testing.T) {
 			state, serial := deposed(t, c)
 			first := c.Retry(state, serial, "lost?")
 			c.Cables.Heal()
-			// A client that forgot that it has the answer asks again, at any leader, also after all nodes were restarted.
+			// A client that forgot that it has the answer asks again, at any leader, also after all
+			// nodes were restarted.
 			for round := range 2 {
 				result := c.Retry(state, serial, "lost?")
 				if result.LogID != first.LogID || string(result.Data) != string(first.Data) {
@@ -308,8 +309,8 @@ func TestSessionStateThatCannotBe(t *testing.T) {
 	}
 }
 
-// TestOnDiskRetryIsAppliedOnce: with an on-disk state machine, answers from before a crash are lost, but the commands are
-// still known.
+// TestOnDiskRetryIsAppliedOnce: with an on-disk state machine, answers from before a crash are
+// lost, but the commands are still known.
 func TestOnDiskRetryIsAppliedOnce(t *testing.T) {
 	testbed.Virtually(t, testOnDiskRetryIsAppliedOnce)
 }
@@ -346,7 +347,8 @@ func testOnDiskRetryIsAppliedOnce(t *testing.T) {
 	c.Once(2)
 }
 
-// TestDoRepeatsWhatIsUnknown: a leader loses its leadership and regains it, and then answers the command that Do has repeated.
+// TestDoRepeatsWhatIsUnknown: a leader loses its leadership and regains it, and then answers the
+// command that Do has repeated.
 func TestDoRepeatsWhatIsUnknown(t *testing.T) { testbed.Watched(t, testDoRepeatsWhatIsUnknown) }
 
 func testDoRepeatsWhatIsUnknown(t *testing.T) {
@@ -381,8 +383,8 @@ func testDoRepeatsWhatIsUnknown(t *testing.T) {
 	c.Once(2)
 }
 
-// TestProposeOnceWhileTheFirstCallHangs: the first node is cut off with the command in its log. The client asks another node,
-// and both calls return the same answer.
+// TestProposeOnceWhileTheFirstCallHangs: the first node is cut off with the command in its log. The
+// client asks another node, and both calls return the same answer.
 func TestProposeOnceWhileTheFirstCallHangs(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true})

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestSlowDiskIsNoStalledDisk: writes wait for the leader's disk for longer than DiskStallTimeout, but it keeps its leadership
-// while the disk makes progress. A disk that does nothing ends it.
+// TestSlowDiskIsNoStalledDisk: writes wait for the leader's disk for longer than DiskStallTimeout,
+// but it keeps its leadership while the disk makes progress. A disk that does nothing ends it.
 func TestSlowDiskIsNoStalledDisk(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -59,8 +59,8 @@ func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft)
 	c.LeaderAmong(c.Others(leader.NodeID()))
 }
 
-// TestLeaderWaitsForOtherGroupsOfItsLog: a log syncs its groups one after the other. A leader must not step down because
-// another group's writes come first.
+// TestLeaderWaitsForOtherGroupsOfItsLog: a log syncs its groups one after the other. A leader must
+// not step down because another group's writes come first.
 func TestLeaderWaitsForOtherGroupsOfItsLog(t *testing.T) {
 	testbed.Watched(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.OnSlowDisks(testbed.Options{Nodes: 3}))

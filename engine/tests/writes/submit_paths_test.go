@@ -24,7 +24,8 @@ type submitPath struct {
 	forward bool
 }
 
-// submit returns the outcome of a proposal. It overwrites the data as soon as the call has returned.
+// submit returns the outcome of a proposal. It overwrites the data as soon as the call has
+// returned.
 func (s submitPath) submit(ctx context.Context, p engine.Proposal) error {
 	p.Session, p.Forward = s.session, s.forward
 	if !s.async {

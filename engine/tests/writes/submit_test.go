@@ -50,7 +50,8 @@ func TestProposeIfHoldsToItsLeadership(t *testing.T) {
 	})
 }
 
-// TestCommitIsNoticedBeforeItIsApplied: while the state machine is busy, the commit of later entries is still reported.
+// TestCommitIsNoticedBeforeItIsApplied: while the state machine is busy, the commit of later
+// entries is still reported.
 func TestCommitIsNoticedBeforeItIsApplied(t *testing.T) {
 	t.Parallel()
 	sm := newGatedRegister()
@@ -83,8 +84,8 @@ func TestCommitIsNoticedBeforeItIsApplied(t *testing.T) {
 	}
 }
 
-// TestNoNoticeOfWhatIsNotCommitted: a leader without a quorum calls no Committed function, nor does it for entries that another
-// leader replaced.
+// TestNoNoticeOfWhatIsNotCommitted: a leader without a quorum calls no Committed function, nor does
+// it for entries that another leader replaced.
 func TestNoNoticeOfWhatIsNotCommitted(t *testing.T) {
 	testbed.Watched(t, testNoNoticeOfWhatIsNotCommitted)
 }
@@ -124,7 +125,8 @@ func testSubmitWithAnEndedContext(t *testing.T) {
 	close(sm.gate)
 }
 
-// TestProposeIfWithoutALeadership: the zero leadership, as of a failed call, would be no condition at all.
+// TestProposeIfWithoutALeadership: the zero leadership, as of a failed call, would be no condition
+// at all.
 func TestProposeIfWithoutALeadership(t *testing.T) {
 	t.Parallel()
 	r := testbed.OpenAloneIn(t, t.TempDir(), &testbed.Blob{}, nil)

@@ -46,8 +46,9 @@ func (g *blindGroup) ReadFrame(index codec.Index, done func(codec.Frame, error))
 	g.GroupLog.ReadFrame(index, done)
 }
 
-// TestLogThatCantBeRead: ReadLog returns the error, and a peer that needs such an entry catches up all the same. The leader
-// sends it a snapshot or, if its state machine takes none, hands over to a node that can read its log.
+// TestLogThatCantBeRead: ReadLog returns the error, and a peer that needs such an entry catches up
+// all the same. The leader sends it a snapshot or, if its state machine takes none, hands over to a
+// node that can read its log.
 func TestLogThatCantBeRead(t *testing.T) {
 	t.Run("snapshots", func(t *testing.T) { testbed.Watched(t, func(t *testing.T) { testLogThatCantBeRead(t, true) }) })
 	t.Run("none", func(t *testing.T) { testbed.Watched(t, func(t *testing.T) { testLogThatCantBeRead(t, false) }) })
@@ -86,7 +87,8 @@ func testLogThatCantBeRead(t *testing.T, snapshots bool) {
 	}
 }
 
-// TestLogThatCantBeAppliedAtStart: a node that can't read an entry that it must apply does not skip it.
+// TestLogThatCantBeAppliedAtStart: a node that can't read an entry that it must apply does not skip
+// it.
 func TestLogThatCantBeAppliedAtStart(t *testing.T) {
 	t.Parallel()
 	cfg := engine.Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
@@ -122,7 +124,8 @@ func TestLogThatCantBeAppliedAtStart(t *testing.T) {
 	}
 }
 
-// TestBytesThatCantBeMeant: messages of a leader that can't be read, or are for another group, are dropped and counted.
+// TestBytesThatCantBeMeant: messages of a leader that can't be read, or are for another group, are
+// dropped and counted.
 func TestBytesThatCantBeMeant(t *testing.T) {
 	t.Parallel()
 	net := netio.NewNetwork()
@@ -173,8 +176,8 @@ func leaderFrameOf(t *testing.T, meta codec.FrameMeta, data []byte) codec.Frame 
 	return f
 }
 
-// TestImpostorThatWasLetIn: a membership names another disk than the one that had used an ID. From then on, messages of that
-// disk are dropped.
+// TestImpostorThatWasLetIn: a membership names another disk than the one that had used an ID. From
+// then on, messages of that disk are dropped.
 func TestImpostorThatWasLetIn(t *testing.T) {
 	t.Parallel()
 	net := netio.NewNetwork()

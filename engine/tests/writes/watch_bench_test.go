@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// unhurried sets timeouts with which a leader lasts although thousands of watchers take all CPU time for seconds.
+// unhurried sets timeouts with which a leader lasts although thousands of watchers take all CPU
+// time for seconds.
 func unhurried(cfg *engine.Config) {
 	cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 10*time.Second, 20*time.Second
 }
@@ -55,8 +56,9 @@ func BenchmarkProposeWatched(b *testing.B) {
 	}
 }
 
-// BenchmarkWait is the time from the leader's answer until a call of Wait on a follower sees the entry applied, while others
-// wait there for an index that never comes. A follower learns of a commit with the next message, here a heartbeat or an append.
+// BenchmarkWait is the time from the leader's answer until a call of Wait on a follower sees the
+// entry applied, while others wait there for an index that never comes. A follower learns of a
+// commit with the next message, here a heartbeat or an append.
 func BenchmarkWait(b *testing.B) {
 	for _, others := range []int{0, 1000} {
 		for _, own := range []bool{false, true} {

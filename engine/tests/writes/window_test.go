@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// startWithSyncs starts a cluster on fast disks. The returned function gives each later sync a fixed cost.
+// startWithSyncs starts a cluster on fast disks. The returned function gives each later sync a
+// fixed cost.
 func startWithSyncs(t *testing.T) (*testbed.Cluster, func(leader, followers time.Duration)) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, Blind: true, Away: time.Millisecond, Adjust: testbed.NoSpares})
 	time.Sleep(time.Second)
@@ -23,7 +24,8 @@ func startWithSyncs(t *testing.T) (*testbed.Cluster, func(leader, followers time
 	}
 }
 
-// writesPerSecond runs clients that write 1000 bytes at a time, and counts their answers after a warm-up.
+// writesPerSecond runs clients that write 1000 bytes at a time, and counts their answers after a
+// warm-up.
 func writesPerSecond(t *testing.T, r *engine.Raft, clients int, warmup, d time.Duration) int {
 	var answered atomic.Int64
 	var workers sync.WaitGroup
@@ -61,7 +63,8 @@ func submitRows(t *testing.T, r *engine.Raft, n int, bulk bool) *atomic.Int64 {
 	return &done
 }
 
-// TestSlowSyncsOfFollowersDoNotShrinkTheWindow: a smaller backlog would not make their syncs any faster.
+// TestSlowSyncsOfFollowersDoNotShrinkTheWindow: a smaller backlog would not make their syncs any
+// faster.
 func TestSlowSyncsOfFollowersDoNotShrinkTheWindow(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -74,7 +77,8 @@ func TestSlowSyncsOfFollowersDoNotShrinkTheWindow(t *testing.T) {
 	})
 }
 
-// TestWindowLearnsThatAllDisksBecameSlower: the clients never pause, so no sync is without a backlog.
+// TestWindowLearnsThatAllDisksBecameSlower: the clients never pause, so no sync is without a
+// backlog.
 func TestWindowLearnsThatAllDisksBecameSlower(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
@@ -109,7 +113,8 @@ func TestBulkGetsItsSixteenthOfALargeWindow(t *testing.T) {
 	})
 }
 
-// TestWindowDoesNotTakeItsOwnWritesForASlowSync: the disk writes 3 MiB a second, and has no fixed cost.
+// TestWindowDoesNotTakeItsOwnWritesForASlowSync: the disk writes 3 MiB a second, and has no fixed
+// cost.
 func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{600_000, 1_000_000} {
@@ -136,7 +141,8 @@ func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 	}
 }
 
-// TestLargeBulkRowsStayOutOfASlowLog: the sync of the first row is the work of that row, and no fixed cost.
+// TestLargeBulkRowsStayOutOfASlowLog: the sync of the first row is the work of that row, and no
+// fixed cost.
 func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{600_000, 1_000_000} {

@@ -173,7 +173,8 @@ func TestWayBackFromATimeFarAhead(t *testing.T) {
 		t.Errorf("the state has the jobs %v, want 4", q.State.Waiting)
 	}
 
-	// The wrong time does not return by a restart, a restore of the old state, a recovery or an import.
+	// The wrong time does not return by a restart, a restore of the old state, a recovery or an
+	// import.
 	run(config("right"), "restored", 0, func(r *engine.Raft) {
 		old, err := engine.OpenExport(filepath.Join(dir, "future"))
 		must(err)

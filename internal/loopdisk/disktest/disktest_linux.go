@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/internal/loopdisk"
 )
 
-// New returns a mounted disk of the given size below folder. It is unmounted at the end of the test. New skips the
-// test if this machine can't have such disks.
+// New returns a mounted disk of the given size below folder. It is unmounted at the end of the
+// test. New skips the test if this machine can't have such disks.
 func New(t testing.TB, folder, name string, bytes int64) *loopdisk.Disk {
 	t.Helper()
 	return mount(t, loopdisk.Make, folder, name, bytes)

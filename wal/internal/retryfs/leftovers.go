@@ -14,9 +14,9 @@ import (
 // Leftovers deletes files that are no longer needed, and remembers those that the system refuses to
 // delete, as Windows does while a virus scanner or a backup has them open.
 //
-// A leftover must be harmless to the next process, like a file whose deletion a crash has undone. Its
-// name must not be used again before [Leftovers.Clear] or [Leftovers.Forget], or a later attempt would
-// delete the new file.
+// A leftover must be harmless to the next process, like a file whose deletion a crash has undone.
+// Its name must not be used again before [Leftovers.Clear] or [Leftovers.Forget], or a later
+// attempt would delete the new file.
 //
 // Owner: none; mu is held while files are deleted, so that a name is not reused meanwhile.
 type Leftovers struct {
@@ -112,7 +112,8 @@ func (l *Leftovers) set(names []string) {
 	l.count.Store(int32(len(names)))
 }
 
-// remove does not wait for a held file. A backup holds many, and reads and commits would wait for each in turn.
+// remove does not wait for a held file. A backup holds many, and reads and commits would wait for
+// each in turn.
 func (l *Leftovers) remove(name string) error { return unlessMissing(vfs.RemoveNow(l.fsys, name)) }
 
 func unlessMissing(err error) error {

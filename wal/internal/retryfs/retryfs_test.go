@@ -26,7 +26,8 @@ func (r *reportsOnce) SyncDir(string) error {
 	return nil
 }
 
-// The log's writer and its reclaimer sync the same directory. Whichever gets the error, neither may report success.
+// The log's writer and its reclaimer sync the same directory. Whichever gets the error, neither may
+// report success.
 func TestFailedDirectorySyncReachesEveryCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		below := &reportsOnce{result: make(chan error)}

@@ -29,8 +29,8 @@ type answer struct {
 	silent  bool
 }
 
-// place returns the node to which an entry leads. All its addresses must lead there, but for those of one kind, IPv4 or IPv6, if the node
-// listens only on the other: for localhost, that is usual.
+// place returns the node to which an entry leads. All its addresses must lead there, but for those
+// of one kind, IPv4 or IPv6, if the node listens only on the other: for localhost, that is usual.
 func (e *entry) place(answers map[string]answer) join.Place {
 	var node codec.Incarnation
 	var silent [2]string // by kind
@@ -60,7 +60,8 @@ func (e *entry) place(answers map[string]answer) join.Place {
 // askedMax is how many addresses are asked at the same time.
 const askedMax = 32
 
-// eachAddress calls ask for each address once. It returns after all calls, which run at the same time.
+// eachAddress calls ask for each address once. It returns after all calls, which run at the same
+// time.
 func eachAddress(entries []entry, ask func(address string)) {
 	var asked sync.WaitGroup
 	slots := make(chan struct{}, askedMax)
@@ -80,8 +81,8 @@ func eachAddress(entries []entry, ask func(address string)) {
 	asked.Wait()
 }
 
-// lookUp finds the addresses of entries of [Config].Join. With literal set, each entry is its own address: the
-// program's dial function may know names that DNS doesn't.
+// lookUp finds the addresses of entries of [Config].Join. With literal set, each entry is its own
+// address: the program's dial function may know names that DNS doesn't.
 func lookUp(ctx context.Context, entries []string, literal bool) []entry {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

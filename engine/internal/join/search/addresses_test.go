@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/join"
 )
 
-// TestEntryStandsForOneNode: all its addresses lead there, but for those of a kind on which the node doesn't listen.
+// TestEntryStandsForOneNode: all its addresses lead there, but for those of a kind on which the
+// node doesn't listen.
 func TestEntryStandsForOneNode(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ answers, want string }{

@@ -11,8 +11,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/join"
 )
 
-// Finder finds the members of a cluster that have all moved at once, as when their pods were replaced. The membership then has only
-// old addresses, so a member without a leader asks at those in [Config].Join which nodes are there. The transport remembers the answers.
+// Finder finds the members of a cluster that have all moved at once, as when their pods were
+// replaced. The membership then has only old addresses, so a member without a leader asks at those
+// in [Config].Join which nodes are there. The transport remembers the answers.
 type Finder struct {
 	Self    codec.NodeID
 	Entries []string      // Config.Join
@@ -74,7 +75,8 @@ func (f *Finder) run(ctx context.Context) {
 	}
 }
 
-// unlistedMax is how often no entry may lead to this node until that is logged: a name may be published late, or stand for several nodes.
+// unlistedMax is how often no entry may lead to this node until that is logged: a name may be
+// published late, or stand for several nodes.
 const unlistedMax = 15
 
 // look asks which nodes are there, and whether this one is.

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// TestUnlistedMember: a member warns once if no entry of Config.Join leads to it, but not if its own address only answers late.
+// TestUnlistedMember: a member warns once if no entry of Config.Join leads to it, but not if its
+// own address only answers late.
 func TestUnlistedMember(t *testing.T) {
 	for name, test := range map[string]struct {
 		listedAfter time.Duration

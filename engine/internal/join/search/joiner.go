@@ -47,7 +47,8 @@ type Config struct {
 	Shared  *Shared                                       // with the other groups of a host; nil for a single node
 }
 
-// Joiner brings a node that belongs to no cluster into one. Package join forms the first one; the leader adds later nodes.
+// Joiner brings a node that belongs to no cluster into one. Package join forms the first one; the
+// leader adds later nodes.
 type Joiner struct {
 	cfg Config
 	fs  vfs.FS
@@ -59,13 +60,14 @@ type Joiner struct {
 	cancel context.CancelFunc     // nil until it runs
 	done   chan struct{}
 
-	// mu guards the fields below. There is no single owner: other nodes ask on the goroutines of their connections, and need the
-	// answer at once.
+	// mu guards the fields below. There is no single owner: other nodes ask on the goroutines of
+	// their connections, and need the answer at once.
 	mu   sync.Mutex
 	part *join.Formation
 }
 
-// New returns a joiner that goes on with what the node has promised before. A nil one can be started, stopped and told.
+// New returns a joiner that goes on with what the node has promised before. A nil one can be
+// started, stopped and told.
 func New(cfg Config) (*Joiner, error) {
 	j := &Joiner{cfg: cfg, fs: cfg.FS, began: time.Now(), done: make(chan struct{})}
 	if j.fs == nil {
@@ -125,7 +127,8 @@ func (j *Joiner) save() error {
 	return nil
 }
 
-// Sought notes that a member of a cluster looked for another one here, as for the one that lost this machine's disk. So it is asked, too.
+// Sought notes that a member of a cluster looked for another one here, as for the one that lost
+// this machine's disk. So it is asked, too.
 func (j *Joiner) Sought(member string) {
 	if j != nil {
 		j.cfg.Shared.Sought(member)
@@ -193,8 +196,9 @@ func (j *Joiner) found(ctx context.Context) {
 	}
 }
 
-// rounds runs one round, and more for as long as they bring news: other nodes would disturb a ballot
-// that waited for other groups. It returns the pause before the next round, if one is needed.
+// rounds runs one round, and more for as long as they bring news: other nodes would disturb a
+// ballot that waited for other groups. It returns the pause before the next round, if one is
+// needed.
 func (j *Joiner) rounds(ctx context.Context, told *waitLog) (pause time.Duration, again bool) {
 	for ctx.Err() == nil && !j.cfg.Belongs() {
 		r := &round{Joiner: j}
@@ -287,7 +291,8 @@ func (r *round) run(ctx context.Context) {
 	}
 }
 
-// askAddress asks one address, and then the leader if that is somewhere else. answered ends the round.
+// askAddress asks one address, and then the leader if that is somewhere else. answered ends the
+// round.
 func (r *round) askAddress(ctx context.Context, answered func(), at string) answer {
 	from, m, err := r.exchange(ctx, at)
 	if from.From != r.cfg.Self.ID && mayHold(&from, m, err) {
@@ -369,7 +374,8 @@ func (j *Joiner) hear(from *codec.Handshake, s *join.State) (newFounder bool, er
 	return newFounder, j.save()
 }
 
-// Answer takes over what another new node tells, and fills in what to tell it. An error is one of the disk.
+// Answer takes over what another new node tells, and fills in what to tell it. An error is one of
+// the disk.
 func (j *Joiner) Answer(from *codec.Handshake, s *join.State, answer *join.Message) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -393,7 +399,8 @@ func (j *Joiner) Answer(from *codec.Handshake, s *join.State, answer *join.Messa
 	return nil
 }
 
-// noteMember handles the answer of a node that is no new one, and returns the leader's address if that should be asked.
+// noteMember handles the answer of a node that is no new one, and returns the leader's address if
+// that should be asked.
 func (r *round) noteMember(from *codec.Handshake, m *join.Member) (leader string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -420,7 +427,8 @@ func (r *round) noteMember(from *codec.Handshake, m *join.Member) (leader string
 	return ""
 }
 
-// advance takes the next step towards the first cluster, unless there is one, and says what the node waits for.
+// advance takes the next step towards the first cluster, unless there is one, and says what the
+// node waits for.
 func (r *round) advance(ctx context.Context) {
 	r.Joiner.mu.Lock()
 	r.news = r.part.Advance(time.Since(r.began), r.places)

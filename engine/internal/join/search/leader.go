@@ -17,9 +17,10 @@ var errNoLeader = errors.New("no member in Config.Join has led the cluster for l
 // leasesMax is how many leases [AwaitLeaders] waits for one group.
 const leasesMax = 5
 
-// AwaitLeaders waits until each group has had one leader for lease. A leader without a quorum gives up
-// within that time, so the groups need no node that was not running meanwhile. The groups are those in
-// requests: 0 stands for group 1. Their leases run at the same time. literal is as in [Config].
+// AwaitLeaders waits until each group has had one leader for lease. A leader without a quorum gives
+// up within that time, so the groups need no node that was not running meanwhile. The groups are
+// those in requests: 0 stands for group 1. Their leases run at the same time. literal is as in
+// [Config].
 func AwaitLeaders(entries []string, literal bool, groups []codec.GroupID, ask Ask, lease time.Duration) error {
 	w := leaderWatch{entries: entries, literal: literal, ask: ask, lease: lease}
 	seen := make([]sighting, len(groups))
@@ -92,7 +93,8 @@ func (w *leaderWatch) leading(group codec.GroupID) (leader codec.NodeID) {
 	return leader
 }
 
-// follow asks at an address, and then at the leader that is named there, which need not be among the entries.
+// follow asks at an address, and then at the leader that is named there, which need not be among
+// the entries.
 func (w *leaderWatch) follow(address string, request []byte) codec.NodeID {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*w.lease)
 	defer cancel()

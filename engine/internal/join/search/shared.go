@@ -9,7 +9,8 @@ import (
 const (
 	// askingMax is how many groups of a host ask at the same time. Each request is a connection.
 	askingMax = 16
-	// repeatEvery is the least time between two rounds of a host's groups that only repeat a request.
+	// repeatEvery is the least time between two rounds of a host's groups that only repeat a
+	// request.
 	repeatEvery = joinEvery / 8
 )
 
@@ -18,7 +19,8 @@ const (
 type Shared struct {
 	member atomic.Pointer[string] // address of a member that looked for another one here, nil for none
 	asking chan struct{}          // has an element for each joiner that asks
-	// lastRepeat holds the time of the last repeated round. Joiners take it out in the order of their arrival.
+	// lastRepeat holds the time of the last repeated round. Joiners take it out in the order of
+	// their arrival.
 	lastRepeat chan time.Time
 }
 
@@ -36,7 +38,8 @@ func (s *Shared) Sought(member string) {
 	}
 }
 
-// enter waits until a joiner may ask, and returns false if ctx ends first. Otherwise leave must follow.
+// enter waits until a joiner may ask, and returns false if ctx ends first. Otherwise leave must
+// follow.
 func (s *Shared) enter(ctx context.Context) bool {
 	select {
 	case s.asking <- struct{}{}:
@@ -48,7 +51,8 @@ func (s *Shared) enter(ctx context.Context) bool {
 
 func (s *Shared) leave() { <-s.asking }
 
-// pause waits for least, and then for the joiner's turn to repeat its request. News ends it at once.
+// pause waits for least, and then for the joiner's turn to repeat its request. News ends it at
+// once.
 func (j *Joiner) pause(ctx context.Context, least time.Duration) {
 	if !j.sleep(ctx, least) {
 		return

@@ -72,7 +72,8 @@ func (p *pair) open(host string, group codec.GroupID) *atomic.Bool {
 	return formed
 }
 
-// Hundreds of groups that wait for another host ask at a bounded rate, and don't delay one that can be formed.
+// Hundreds of groups that wait for another host ask at a bounded rate, and don't delay one that can
+// be formed.
 func TestManyGroupsWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const waiting, addresses, period = 400, 2, 5 * time.Second

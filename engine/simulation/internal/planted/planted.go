@@ -15,7 +15,8 @@ type Edit struct{ File, Old, New string }
 type Bug struct {
 	Name, What string
 	Edits      []Edit
-	// Test is the test that finds the bug, in the folder Package. Both are empty if the simulator does.
+	// Test is the test that finds the bug, in the folder Package. Both are empty if the simulator
+	// does.
 	Package, Test string
 	root          string
 }

@@ -69,8 +69,8 @@ func quorumsOf(m *codec.Membership, has Set, election bool) bool {
 	return true
 }
 
-// Unsafe names two disjoint quorums that must intersect, or a write quorum of witnesses, or returns "". It tries every
-// set of voters against its complement, since supersets of quorums are quorums.
+// Unsafe names two disjoint quorums that must intersect, or a write quorum of witnesses, or returns
+// "". It tries every set of voters against its complement, since supersets of quorums are quorums.
 func Unsafe(m *codec.Membership) string {
 	for i := range m.Configs {
 		c := &m.Configs[i]
