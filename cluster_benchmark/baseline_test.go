@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// TestBaseline: --save-baseline saves a run for comparison by name, never overwrites a baseline, and keeps baselines apart by
-// kind of machine.
+// TestBaseline: --save-baseline saves a run for comparison by name, never overwrites a baseline,
+// and keeps baselines apart by kind of machine.
 func TestBaseline(t *testing.T) {
 	t.Chdir(t.TempDir())
 	kind := result.ThisMachine(".").Kind()

@@ -46,16 +46,16 @@ func theProgram(t *testing.T) string {
 	return path
 }
 
-// writeProgram writes a file that will be run. No process may start meanwhile: it would inherit the open
-// file for a moment, and Linux refuses to run a file that is open for writing.
+// writeProgram writes a file that will be run. No process may start meanwhile: it would inherit the
+// open file for a moment, and Linux refuses to run a file that is open for writing.
 func writeProgram(path string, data []byte) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(path, data, 0o700)
 }
 
-// cheaper returns flags that save CPU time, except in the long form. Most of that time goes to closed
-// loops, which take all there is.
+// cheaper returns flags that save CPU time, except in the long form. Most of that time goes to
+// closed loops, which take all there is.
 func cheaper(flags string) []string { return strings.Fields(testenv.Pick(flags, "")) }
 
 var builds = flag.Bool("builds", false, "run the tests that build the suite, each with other flags or from another commit")
@@ -171,8 +171,8 @@ func overlay(t *testing.T, file, line, instead string) string {
 	return name
 }
 
-// TestBinary runs a real build outside the repository: profiles are embedded, --version shows the linker's values, and ctrl-C
-// ends a run and saves its measurements.
+// TestBinary runs a real build outside the repository: profiles are embedded, --version shows the
+// linker's values, and ctrl-C ends a run and saves its measurements.
 func TestBinary(t *testing.T) {
 	t.Parallel()
 	const stamped = "github.com/millrace/millrace/cluster_benchmark/result"
@@ -208,7 +208,8 @@ func TestBinary(t *testing.T) {
 	}
 }
 
-// TestTerminated: SIGTERM and SIGHUP act like ctrl-C, and each target's result is saved before the next target starts.
+// TestTerminated: SIGTERM and SIGHUP act like ctrl-C, and each target's result is saved before the
+// next target starts.
 func TestTerminated(t *testing.T) {
 	t.Parallel()
 	binary := theProgram(t)

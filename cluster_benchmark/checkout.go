@@ -22,7 +22,8 @@ import (
 // endTime bounds the end of an interrupted program; then it is killed.
 const endTime = 150 * time.Second
 
-// run runs a program, which the end of its context interrupts, and returns its trimmed output. The error has the program's last words.
+// run runs a program, which the end of its context interrupts, and returns its trimmed output. The
+// error has the program's last words.
 func run(c *exec.Cmd) (string, error) {
 	c.Cancel, c.WaitDelay = func() error { return c.Process.Signal(os.Interrupt) }, endTime
 	out, err := c.Output()

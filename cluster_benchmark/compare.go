@@ -179,7 +179,8 @@ func (asked *comparison) keepRows(sources []report.Source) error {
 	return nil
 }
 
-// writePage writes the page, if --html asks for it. whole is the file that the sources are parts of, or nil.
+// writePage writes the page, if --html asks for it. whole is the file that the sources are parts
+// of, or nil.
 func (asked *comparison) writePage(out *output, sources []report.Source, whole *report.Source) error {
 	if asked.page == "" {
 		return nil
@@ -194,8 +195,8 @@ func (asked *comparison) writePage(out *output, sources []report.Source, whole *
 	return nil
 }
 
-// judge applies the gates, prints their outcomes and writes the verdicts. whole is the file that the sources are
-// parts of, or nil.
+// judge applies the gates, prints their outcomes and writes the verdicts. whole is the file that
+// the sources are parts of, or nil.
 func (asked *comparison) judge(out *output, sources []report.Source, whole *report.Source) error {
 	limited, baseline := sources[1:], sources
 	if whole != nil {
@@ -215,14 +216,15 @@ func (asked *comparison) judge(out *output, sources []report.Source, whole *repo
 	return errors.Join(written, gateError(errors.Join(failures...), gates))
 }
 
-// checkLimits returns an error that lists the figures that are not shown to keep to their limits. name is that of
-// the results, "" if there are no others.
+// checkLimits returns an error that lists the figures that are not shown to keep to their limits.
+// name is that of the results, "" if there are no others.
 func checkLimits(limits []report.Limit, name string, results []result.Result) error {
 	gates := limitGates(limits, []report.Source{{Name: name, Results: results}}, nil)
 	return gateError(failedChecks("beyond a limit", gates...), gates)
 }
 
-// limitGates checks each limit in the limited sources, which must also have the scenarios of the first of all.
+// limitGates checks each limit in the limited sources, which must also have the scenarios of the
+// first of all.
 func limitGates(limits []report.Limit, limited, all []report.Source) (gates []report.Gate) {
 	for _, l := range report.WithFailures(limits, limited) {
 		gate := report.Gate{Name: "--limit " + l.String()}
@@ -251,8 +253,9 @@ func failedChecks(title string, gates ...report.Gate) error {
 	return errors.New(title + ":\n    " + strings.Join(lines, "\n    "))
 }
 
-// gateError adds the undecided checks of gates to their failures. Without a failure it returns a usage error, so
-// that scripts can tell a regression (1) from a measurement that shows too little (2).
+// gateError adds the undecided checks of gates to their failures. Without a failure it returns a
+// usage error, so that scripts can tell a regression (1) from a measurement that shows too little
+// (2).
 func gateError(failed error, gates []report.Gate) error {
 	var undecided error
 	for i := range gates {
@@ -266,8 +269,8 @@ func gateError(failed error, gates []report.Gate) error {
 	return errors.Join(failed, undecided)
 }
 
-// baselinesDir has a folder of baselines for each kind of machine. Like results it is below the current directory, so that baselines
-// are beside the profiles of a checkout.
+// baselinesDir has a folder of baselines for each kind of machine. Like results it is below the
+// current directory, so that baselines are beside the profiles of a checkout.
 var baselinesDir = filepath.Join("profiles", "baselines")
 
 func baselineFile(kind, name string) string { return filepath.Join(baselinesDir, kind, name+".jsonl") }

@@ -101,7 +101,8 @@ func TestCompareCommand(t *testing.T) {
 	}
 }
 
-// TestFailAbove: the exit code tells scripts whether anything got worse, and standard error has one line for each regression.
+// TestFailAbove: the exit code tells scripts whether anything got worse, and standard error has one
+// line for each regression.
 func TestFailAbove(t *testing.T) {
 	t.Parallel()
 	old, slow := resultFile(t, "old.jsonl", sixRounds("millrace", 1000)...), resultFile(t, "slow.jsonl", sixRounds("millrace", 900)...)
@@ -146,7 +147,8 @@ func TestFailAbove(t *testing.T) {
 	}
 }
 
-// TestCSVOfFiles: saved results give the same CSV lines as their run, and a refused comparison leaves no file.
+// TestCSVOfFiles: saved results give the same CSV lines as their run, and a refused comparison
+// leaves no file.
 func TestCSVOfFiles(t *testing.T) {
 	var want strings.Builder
 	results := disturbedCeiling()
@@ -179,7 +181,8 @@ func TestCSVOfFiles(t *testing.T) {
 	}
 }
 
-// disturbedCeiling returns six rounds of millrace and a ceiling, which millrace exceeds in one round.
+// disturbedCeiling returns six rounds of millrace and a ceiling, which millrace exceeds in one
+// round.
 func disturbedCeiling() (results []result.Result) {
 	for i, one := range sixRounds("millrace", 1000) {
 		round := []result.Result{one, madeUp("ceiling-handoff", i+1, 4000)}
@@ -284,7 +287,8 @@ func TestComparePage(t *testing.T) {
 	}
 }
 
-// TestCompareHistograms: histogram files are compared with each other and with each scenario of results, but pass no gate.
+// TestCompareHistograms: histogram files are compared with each other and with each scenario of
+// results, but pass no gate.
 func TestCompareHistograms(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestCompressionEndToEnd checks that the flag reaches nodes in this process and in others, by the bytes that they write and send.
+// TestCompressionEndToEnd checks that the flag reaches nodes in this process and in others, by the
+// bytes that they write and send.
 func TestCompressionEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -26,7 +27,8 @@ func TestCompressionEndToEnd(t *testing.T) {
 		t.Fatalf("exit code %d, %d results: %s\n%s", code, len(results), stderr, stdout)
 	}
 	for _, r := range results {
-		// Writes that were in flight at a reading distort the figures, unless there were many others.
+		// Writes that were in flight at a reading distort the figures, unless there were many
+		// others.
 		if r.Frames < 50 {
 			continue
 		}

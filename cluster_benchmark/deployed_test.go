@@ -55,7 +55,8 @@ func (s standIn) Transfer(ctx context.Context, to codec.NodeID) error {
 	return s.TransferLeadership(ctx, to)
 }
 
-// TestDelayHoldsForEveryLibraryAndPlacement: no write is faster than the round trip, wherever nodes and clients run.
+// TestDelayHoldsForEveryLibraryAndPlacement: no write is faster than the round trip, wherever nodes
+// and clients run.
 func TestDelayHoldsForEveryLibraryAndPlacement(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -85,7 +86,8 @@ func TestDelayHoldsForEveryLibraryAndPlacement(t *testing.T) {
 	}
 }
 
-// TestDelayInOneProcess: the relay also lies between nodes that share a process, and ceilings are left out.
+// TestDelayInOneProcess: the relay also lies between nodes that share a process, and ceilings are
+// left out.
 func TestDelayInOneProcess(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -106,7 +108,8 @@ func TestDelayInOneProcess(t *testing.T) {
 	}
 }
 
-// TestConnectToAnotherLibrary: a node that was started by hand tells its library, machine and build, and serves several runs.
+// TestConnectToAnotherLibrary: a node that was started by hand tells its library, machine and
+// build, and serves several runs.
 func TestConnectToAnotherLibrary(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

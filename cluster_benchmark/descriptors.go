@@ -38,8 +38,8 @@ func descriptorsNeeded(s setting.Scenario) int {
 	return descriptorsOwn + max(busiest+descriptorsChild, relay)
 }
 
-// checkDescriptors refuses a cluster that needs more file descriptors than a process may have.
-// Its nodes would wait for each other until the time is up, and report only that there is no quorum.
+// checkDescriptors refuses a cluster that needs more file descriptors than a process may have. Its
+// nodes would wait for each other until the time is up, and report only that there is no quorum.
 func checkDescriptors(targets []string, scenarios []setting.Scenario, limit int) error {
 	if !slices.Contains(targets, setting.Millrace) {
 		return nil

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// descriptorsMax returns the limit of file descriptors of this process, which Go has raised as far as possible.
+// descriptorsMax returns the limit of file descriptors of this process, which Go has raised as far
+// as possible.
 func descriptorsMax() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || uint64(limit.Cur) > math.MaxInt32 {

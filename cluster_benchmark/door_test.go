@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// doorSuite prints its arguments. With --programs, it lists the given programs, rejects "bad", or prints help.
+// doorSuite prints its arguments. With --programs, it lists the given programs, rejects "bad", or
+// prints help.
 const doorSuite = `package main
 
 import (
@@ -172,7 +173,8 @@ func TestDoor(t *testing.T) {
 		t.Errorf("a broken cargo: %q", why)
 	}
 
-	// Fixed programs and those with newly installed tools are built; programs that no longer compile are removed.
+	// Fixed programs and those with newly installed tools are built; programs that no longer
+	// compile are removed.
 	d.write(d.root, "cluster_benchmark/peers/broken/main.go", good)
 	d.write(d.root, "cluster_benchmark/peers/fine/main.go", bad)
 	d.write(d.path, "cargo", "#!/usr/bin/env bash\nset -eu\n"+
@@ -186,7 +188,8 @@ func TestDoor(t *testing.T) {
 	}
 }
 
-// TestDoorStamps: a program reports its commit and whether its source was modified, if git tracks the source.
+// TestDoorStamps: a program reports its commit and whether its source was modified, if git tracks
+// the source.
 func TestDoorStamps(t *testing.T) {
 	testenv.OnlyFull(t, "builds programs")
 	t.Parallel()

@@ -15,8 +15,8 @@ const (
 	exitInterrupted = 130 // 128 + SIGINT, as shells say it; SIGTERM and a closed terminal are taken the same way
 )
 
-// usageError says that the command line can't be carried out. main prints it and exits with 2. Its text is one line with the flag or
-// argument, the value and the valid values.
+// usageError says that the command line can't be carried out. main prints it and exits with 2. Its
+// text is one line with the flag or argument, the value and the valid values.
 type usageError struct{ text string }
 
 func (e *usageError) Error() string { return e.text }
@@ -36,9 +36,10 @@ var errNoValue = errors.New("invalid value")
 // errHere is the reason why ceilings are left out with --connect and --hosts.
 var errHere = fmt.Errorf("%w: it would show what this machine allows, not those of the nodes", measure.ErrUnsupported)
 
-// errInterrupted is returned by an interrupted command if nothing else is wrong, after the results until
-// then were written. main exits with 130.
+// errInterrupted is returned by an interrupted command if nothing else is wrong, after the results
+// until then were written. main exits with 130.
 var errInterrupted = errors.New("interrupted")
 
-// errNoProgram is wrapped by errors of [findProgram] for a missing program. The library is left out, with the reason.
+// errNoProgram is wrapped by errors of [findProgram] for a missing program. The library is left
+// out, with the reason.
 var errNoProgram = errors.New("no program")

@@ -15,8 +15,9 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestRunEventEndToEnd: an event makes a separate scenario, which is reported below the table and in the result, and compared
-// only with the same event. Ceilings don't support events; they are left out, and the output says so.
+// TestRunEventEndToEnd: an event makes a separate scenario, which is reported below the table and
+// in the result, and compared only with the same event. Ceilings don't support events; they are
+// left out, and the output says so.
 func TestRunEventEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -85,8 +86,8 @@ func processesOf(binary string) []int {
 	return all
 }
 
-// TestInterruptedWhileALeaderIsDead: ctrl-C then still saves the measurements, the killed node restarts for the safety check
-// and has all writes, and no process is left.
+// TestInterruptedWhileALeaderIsDead: ctrl-C then still saves the measurements, the killed node
+// restarts for the safety check and has all writes, and no process is left.
 func TestInterruptedWhileALeaderIsDead(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

@@ -17,7 +17,8 @@ import (
 type plannedResults struct {
 	plan      *setting.Plan
 	scenarios []setting.Scenario
-	// varying has the fields of a scenario that only some file names need: those that vary in the run.
+	// varying has the fields of a scenario that only some file names need: those that vary in the
+	// run.
 	varying []reflect.StructField
 }
 
@@ -33,7 +34,8 @@ func newPlannedResults(plan *setting.Plan, scenarios []setting.Scenario) *planne
 	return p
 }
 
-// outlines returns a stand-in for each scenario's results, with the fields that decide the columns of CSV.
+// outlines returns a stand-in for each scenario's results, with the fields that decide the columns
+// of CSV.
 func (p *plannedResults) outlines() (all []result.Result) {
 	for _, s := range p.scenarios {
 		one := result.Result{Key: s}
@@ -48,7 +50,8 @@ func (p *plannedResults) outlines() (all []result.Result) {
 	return all
 }
 
-// fieldOf returns a field of a scenario as its flag has it: embedded clients have 0 connections, remote ones at least 1.
+// fieldOf returns a field of a scenario as its flag has it: embedded clients have 0 connections,
+// remote ones at least 1.
 func fieldOf(s setting.Scenario, f reflect.StructField) any {
 	if s.Apart() && !s.Embedded {
 		s.Connections = max(1, s.Connections)
@@ -91,7 +94,8 @@ func (p *plannedResults) distinct(path string, s setting.Scenario, round int) st
 		s.Nodes, s.Clients, s.Inflight, s.Batch, s.Payload, more, round, ext)
 }
 
-// inFileName returns the value of a setting as it is typed in a flag: in ASCII, and without an exponent.
+// inFileName returns the value of a setting as it is typed in a flag: in ASCII, and without an
+// exponent.
 func inFileName(value any) string {
 	if number, ok := value.(float64); ok {
 		return strconv.FormatFloat(number, 'f', -1, 64)

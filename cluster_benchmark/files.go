@@ -26,7 +26,8 @@ type format struct {
 
 type writeFunc = func([]result.Result) error
 
-// baselineFlag is the flag that saves a baseline. Its value is a name, from which the run makes the path of the file.
+// baselineFlag is the flag that saves a baseline. Its value is a name, from which the run makes the
+// path of the file.
 const baselineFlag = "save-baseline"
 
 var formats = []format{
@@ -232,7 +233,8 @@ func (o *output) writeAll(results []result.Result) (failure error) {
 	return failure
 }
 
-// writeSingle writes the files that hold one result. Its scenario has the plan's name for its target.
+// writeSingle writes the files that hold one result. Its scenario has the plan's name for its
+// target.
 func (o *output) writeSingle(s result.Key, r *result.Result) (failure error) {
 	for _, f := range formats {
 		if path := o.path(f.name); path != "" && f.single {

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestWritesAtAFollowerEndToEnd: tables, results and CSV say where the clients wrote, and writes at the leader keep the
-// key of older results. Targets without forwarding are left out.
+// TestWritesAtAFollowerEndToEnd: tables, results and CSV say where the clients wrote, and writes at
+// the leader keep the key of older results. Targets without forwarding are left out.
 func TestWritesAtAFollowerEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestRunGroupsEndToEnd: each number of groups is a separate scenario, with its own files. Ceilings have no groups; they are left out,
-// and the output says so.
+// TestRunGroupsEndToEnd: each number of groups is a separate scenario, with its own files. Ceilings
+// have no groups; they are left out, and the output says so.
 func TestRunGroupsEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

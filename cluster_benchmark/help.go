@@ -15,7 +15,8 @@ import (
 // helpColumns is the width of all help.
 const helpColumns = 100
 
-// shortHelp is what --help shows below a command's purpose. --help-all shows the command's own texts.
+// shortHelp is what --help shows below a command's purpose. --help-all shows the command's own
+// texts.
 type shortHelp struct {
 	// examples are arguments, each followed by a tab and what they do.
 	examples []string
@@ -218,7 +219,8 @@ func printSection(w io.Writer, title string, rows []string) {
 	}
 }
 
-// printParagraphs fills the paragraphs of a text. Indented lines are tables or code, and stay apart.
+// printParagraphs fills the paragraphs of a text. Indented lines are tables or code, and stay
+// apart.
 func printParagraphs(w io.Writer, text string) {
 	isProse := func(line string) bool { return line != "" && line[0] != ' ' && line[0] != '\t' }
 	for lines := strings.Split(text, "\n"); len(lines) > 0; {

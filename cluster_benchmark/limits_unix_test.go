@@ -21,7 +21,8 @@ func underLimit(t *testing.T, limit string, args ...string) (code int, stdout, s
 	return runBinary(t, "/bin/sh", append([]string{"-c", "ulimit " + limit + ` && exec "$@"`, "sh", theProgram(t)}, args...)...)
 }
 
-// TestTooFewDescriptors: the cause is named at once, and a cluster that is not refused can be measured.
+// TestTooFewDescriptors: the cause is named at once, and a cluster that is not refused can be
+// measured.
 func TestTooFewDescriptors(t *testing.T) {
 	t.Parallel()
 	args := splitArgs("run latency --duration 100ms --warmup 0s --quiet")

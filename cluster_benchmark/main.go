@@ -25,7 +25,8 @@ import (
 )
 
 func main() {
-	// A workload that prints would break the answers of nodes, and --json -. An agent runs none of its code.
+	// A workload that prints would break the answers of nodes, and --json -. An agent runs none of
+	// its code.
 	stdout := os.Stdout
 	if own.Linked() && !slices.Contains(os.Args, hosts.AgentCommand) {
 		os.Stdout = os.Stderr
@@ -52,8 +53,8 @@ func execute(args []string, stdout, stderr io.Writer) int {
 	return exitCode(err)
 }
 
-// exitCode returns what a command's error means. Of joined errors the lowest code counts, so that neither an
-// undecided gate nor an interruption hides a failure.
+// exitCode returns what a command's error means. Of joined errors the lowest code counts, so that
+// neither an undecided gate nor an interruption hides a failure.
 func exitCode(err error) int {
 	var usage *usageError
 	var joined interface{ Unwrap() []error }

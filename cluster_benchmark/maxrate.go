@@ -33,8 +33,8 @@ const (
 	spoiledMax = 4
 )
 
-// spoiledPause precedes such a repetition. Disturbances come in spells, so a probe at once would mostly
-// meet the same one. It is a variable only for the tests that run the whole program.
+// spoiledPause precedes such a repetition. Disturbances come in spells, so a probe at once would
+// mostly meet the same one. It is a variable only for the tests that run the whole program.
 var spoiledPause = 20 * time.Second
 
 var defaultGoal = result.Goal{Percentile: 99, Bound: 5000}
@@ -141,7 +141,8 @@ func (f *maxRateFlags) add(c *cobra.Command) {
 		func(d time.Duration) { f.timeLimit = d })
 }
 
-// adaptToSearch gives a profile's plan the defaults of max-rate. named is false for the default profile.
+// adaptToSearch gives a profile's plan the defaults of max-rate. named is false for the default
+// profile.
 func adaptToSearch(c *cobra.Command, p *setting.Plan, named bool) {
 	p.Targets, p.Peers, p.Rounds = []string{setting.Millrace}, latencyPeers, probesAgree
 	if !named {

@@ -149,7 +149,8 @@ func TestSearchAtItsLimits(t *testing.T) {
 	}
 }
 
-// TestDisturbedProbesProveNoMiss: a spell that ends leaves the answer as it is, and one that lasts leaves it open.
+// TestDisturbedProbesProveNoMiss: a spell that ends leaves the answer as it is, and one that lasts
+// leaves it open.
 func TestDisturbedProbesProveNoMiss(t *testing.T) {
 	t.Parallel()
 	q := queue{100e3}

@@ -39,7 +39,8 @@ func findRates(t *testing.T, limit time.Duration, targets []string, probe func(q
 	return f, stdout.String(), err
 }
 
-// TestMaxRateOfSeveralTargets: the targets take turns, each gets its answer, and the file gives the same answers.
+// TestMaxRateOfSeveralTargets: the targets take turns, each gets its answer, and the file gives the
+// same answers.
 func TestMaxRateOfSeveralTargets(t *testing.T) {
 	t.Parallel()
 	queues := map[string]queue{"millrace": {400e3}, "etcd": {100e3}, "hashicorp": {500}}
@@ -80,7 +81,8 @@ func TestMaxRateOfSeveralTargets(t *testing.T) {
 	}
 }
 
-// TestMaxRateFailures: a crash, a lost write and the time limit fail the run, but the answer so far is shown.
+// TestMaxRateFailures: a crash, a lost write and the time limit fail the run, but the answer so far
+// is shown.
 func TestMaxRateFailures(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -113,7 +115,8 @@ func TestMaxRateFailures(t *testing.T) {
 	}
 }
 
-// TestMaxRate runs the command. Any machine meets its goal, unless it is too busy to issue the writes.
+// TestMaxRate runs the command. Any machine meets its goal, unless it is too busy to issue the
+// writes.
 func TestMaxRate(t *testing.T) {
 	t.Parallel()
 	binary, dir := withPeers(t, "etcd"), t.TempDir()

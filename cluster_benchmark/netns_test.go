@@ -25,8 +25,9 @@ func ip(args ...string) error {
 // networksMade counts the calls of [namespaces].
 var networksMade atomic.Int64
 
-// namespaces creates a network namespace with its own address for each node, and a bridge that connects them to each other and
-// to this namespace. It returns their names and addresses. Everything is removed at the end of the test.
+// namespaces creates a network namespace with its own address for each node, and a bridge that
+// connects them to each other and to this namespace. It returns their names and addresses.
+// Everything is removed at the end of the test.
 func namespaces(t *testing.T, n int) (names, addresses []string) {
 	t.Helper()
 	if testing.Short() {
@@ -76,7 +77,8 @@ func namespaces(t *testing.T, n int) (names, addresses []string) {
 	return names, addresses
 }
 
-// TestManyMachines simulates separate machines: three nodes in their own network namespaces, and the clients in a fourth.
+// TestManyMachines simulates separate machines: three nodes in their own network namespaces, and
+// the clients in a fourth.
 func TestManyMachines(t *testing.T) {
 	names, addresses := namespaces(t, 3)
 	binary := theProgram(t)

@@ -199,7 +199,8 @@ func runLibraryNode(ctx context.Context, cfg node.Config, stdout io.Writer) erro
 // describeTimeout bounds the questions to all nodes.
 const describeTimeout = 10 * time.Second
 
-// connect sets library, number, store and log of the running nodes in the plan. Flags must agree with them.
+// connect sets library, number, store and log of the running nodes in the plan. Flags must agree
+// with them.
 func connect(ctx context.Context, plan *setting.Plan, given func(name string) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()

@@ -21,8 +21,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestRunProcesses: a run with nodes in separate processes says so, includes their resource usage, and is compared only with
-// runs of the same kind.
+// TestRunProcesses: a run with nodes in separate processes says so, includes their resource usage,
+// and is compared only with runs of the same kind.
 func TestRunProcesses(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -81,7 +81,8 @@ func (s *started) words() string {
 	return s.said.String()
 }
 
-// start starts a command in a directory. It is killed at the end of the test if it is still running.
+// start starts a command in a directory. It is killed at the end of the test if it is still
+// running.
 func start(t *testing.T, dir string, args ...string) *started {
 	t.Helper()
 	s := &started{t: t, process: exec.Command(args[0], args[1:]...), ended: make(chan struct{})}
@@ -160,8 +161,8 @@ func oneResult(t *testing.T, stdout string) result.Result {
 	return r
 }
 
-// TestNodesByHand starts three nodes by hand and tests consecutive runs on them, ctrl-C during a run, a node restart, and the
-// nodes' shutdown.
+// TestNodesByHand starts three nodes by hand and tests consecutive runs on them, ctrl-C during a
+// run, a node restart, and the nodes' shutdown.
 func TestNodesByHand(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -238,7 +239,8 @@ func TestNodesByHand(t *testing.T) {
 	}
 }
 
-// TestNodeRefused: configuration errors that only the engine can detect are reported like those in the file itself.
+// TestNodeRefused: configuration errors that only the engine can detect are reported like those in
+// the file itself.
 func TestNodeRefused(t *testing.T) {
 	t.Parallel()
 	binary, dir := theProgram(t), t.TempDir()
@@ -284,8 +286,8 @@ func childrenOf(pid int) []int {
 	return all
 }
 
-// TestNodeKilledDuringARun: the run continues, saves its measurements and reports what it could not check. Ctrl-C still ends
-// it with results, and leaves no process.
+// TestNodeKilledDuringARun: the run continues, saves its measurements and reports what it could not
+// check. Ctrl-C still ends it with results, and leaves no process.
 func TestNodeKilledDuringARun(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -294,7 +296,8 @@ func TestNodeKilledDuringARun(t *testing.T) {
 	}
 	binary := theProgram(t)
 	dir := t.TempDir()
-	// The test waits for the logs to begin another file. Small writes need minutes for that on a slow disk.
+	// The test waits for the logs to begin another file. Small writes need minutes for that on a
+	// slow disk.
 	run := start(t, dir, binary, "run", "quick", "--target", "millrace", "--processes", "--clients", "8", "--payload", "8192",
 		"--warmup", "0s", "--duration", "1h")
 	var nodes []int
@@ -337,7 +340,8 @@ func sendSignal(pid int, s os.Signal) error {
 	return process.Signal(s)
 }
 
-// awaitPuts waits until writes have reached more than a number of a run's log files, and returns their number.
+// awaitPuts waits until writes have reached more than a number of a run's log files, and returns
+// their number.
 func awaitPuts(t *testing.T, dir string, before int) (files int) {
 	t.Helper()
 	const far = 64 << 10 // logs are filled with zeros in advance

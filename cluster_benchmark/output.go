@@ -48,7 +48,8 @@ type output struct {
 	said     []string               // lines about files, for the end
 }
 
-// open creates the directories, and checks the files that flags name. After an error nothing is left.
+// open creates the directories, and checks the files that flags name. After an error nothing is
+// left.
 func (o *output) open(planned *plannedResults) (err error) {
 	var made cleanup.NewDirectories
 	defer func() {
@@ -179,8 +180,8 @@ func isDumb() bool {
 	return kind == "dumb" || (kind == "" && runtime.GOOS != "windows")
 }
 
-// checkedWriter keeps the first error, so that callers need not check each write. Control codes, as in a results file of somebody else, don't reach
-// the terminal.
+// checkedWriter keeps the first error, so that callers need not check each write. Control codes, as
+// in a results file of somebody else, don't reach the terminal.
 type checkedWriter struct {
 	to  io.Writer
 	err error
@@ -200,7 +201,8 @@ func (w *checkedWriter) Write(data []byte) (int, error) {
 const (
 	// columnsDefault is the width of a terminal that doesn't know its own.
 	columnsDefault = 100
-	// columnsUnlimited is the width of a pipe or file, where scripts expect one record on each line.
+	// columnsUnlimited is the width of a pipe or file, where scripts expect one record on each
+	// line.
 	columnsUnlimited = math.MaxInt32
 )
 

@@ -38,8 +38,8 @@ func full(t *testing.T) string {
 	return path
 }
 
-// TestUnwritableFileKeepsTheTable: if a file can't be written after the measurement, the table and the results are still
-// there.
+// TestUnwritableFileKeepsTheTable: if a file can't be written after the measurement, the table and
+// the results are still there.
 func TestUnwritableFileKeepsTheTable(t *testing.T) {
 	t.Parallel()
 	path := full(t)
@@ -61,7 +61,8 @@ func TestUnwritableFileKeepsTheTable(t *testing.T) {
 	}
 }
 
-// TestHistogramsAreTriedFirst: an unusable path is reported before the measurement, and nothing is created or changed.
+// TestHistogramsAreTriedFirst: an unusable path is reported before the measurement, and nothing is
+// created or changed.
 func TestHistogramsAreTriedFirst(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -85,7 +86,8 @@ func TestHistogramsAreTriedFirst(t *testing.T) {
 	}
 }
 
-// TestNoFileIsOverwritten: no flag overwrites an existing file, and two flags can't name the same file.
+// TestNoFileIsOverwritten: no flag overwrites an existing file, and two flags can't name the same
+// file.
 func TestNoFileIsOverwritten(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("mine", []byte("mine"), 0o600); err != nil {
@@ -168,7 +170,8 @@ func TestNamesOfConnections(t *testing.T) {
 	}
 }
 
-// TestFilesInNewDirectories: in a fresh checkout, flags can name files in the directories that the run creates.
+// TestFilesInNewDirectories: in a fresh checkout, flags can name files in the directories that the
+// run creates.
 func TestFilesInNewDirectories(t *testing.T) {
 	names := []string{"results/new.jsonl", "results/new.hgrm", "cpu/new.csv"}
 	code, _, stderr := measured(func() (int, string, string) {
@@ -182,7 +185,8 @@ func TestFilesInNewDirectories(t *testing.T) {
 	}
 }
 
-// TestLogsAndBenchmarks: the files for other tools exist, are listed in the output, and match the results.
+// TestLogsAndBenchmarks: the files for other tools exist, are listed in the output, and match the
+// results.
 func TestLogsAndBenchmarks(t *testing.T) {
 	t.Parallel()
 	var dir, hlog, bench string
@@ -222,8 +226,8 @@ func TestLogsAndBenchmarks(t *testing.T) {
 	}
 }
 
-// TestHistogramsAgree: the interval log, the percentile distribution and the result contain the same writes for every kind of
-// load, including those outstanding at the end.
+// TestHistogramsAgree: the interval log, the percentile distribution and the result contain the
+// same writes for every kind of load, including those outstanding at the end.
 func TestHistogramsAgree(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -274,8 +278,8 @@ func TestStandardOutputThatFails(t *testing.T) {
 	}
 }
 
-// TestRefusedRunLeavesNothing: a bad value for any flag leaves no file or directory, and the error quotes only enough
-// of the value to recognize it.
+// TestRefusedRunLeavesNothing: a bad value for any flag leaves no file or directory, and the error
+// quotes only enough of the value to recognize it.
 func TestRefusedRunLeavesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	long := strings.Repeat("x", 1<<20)

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// TestOverloadLeavesOutRustAndCeilings: the programs in Rust are not even built, and a line says why.
+// TestOverloadLeavesOutRustAndCeilings: the programs in Rust are not even built, and a line says
+// why.
 func TestOverloadLeavesOutRustAndCeilings(t *testing.T) {
 	var out bytes.Buffer
 	code := execute([]string{"peers", "overload", "--programs", "--out", t.TempDir()}, &out, &out)

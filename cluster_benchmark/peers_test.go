@@ -20,11 +20,12 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// playedPeer is the environment variable that tells the nodes of a played program its name: they are not started by its link.
+// playedPeer is the environment variable that tells the nodes of a played program its name: they
+// are not started by its link.
 const playedPeer = "MILLRACE_TEST_PLAYED_PEER"
 
-// playPeer acts as the program around another library if name is one: etcd works, hashicorp can't keep a log in memory, and
-// etcd-new panics. Otherwise it returns.
+// playPeer acts as the program around another library if name is one: etcd works, hashicorp can't
+// keep a log in memory, and etcd-new panics. Otherwise it returns.
 func playPeer(name string) {
 	open := func(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 		switch {
@@ -44,7 +45,8 @@ func playPeer(name string) {
 	}
 }
 
-// withPeers sets up the suite in its own directory, with programs around some libraries, and returns its path.
+// withPeers sets up the suite in its own directory, with programs around some libraries, and
+// returns its path.
 func withPeers(t *testing.T, programs ...string) string {
 	t.Helper()
 	binary := theProgram(t)
@@ -67,7 +69,8 @@ func withPeers(t *testing.T, programs ...string) string {
 	return binary
 }
 
-// TestProgramsOfPeers: --programs lists the programs to build, after all other arguments are validated, and leaves no files.
+// TestProgramsOfPeers: --programs lists the programs to build, after all other arguments are
+// validated, and leaves no files.
 func TestProgramsOfPeers(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("mine", nil, 0o600); err != nil {
@@ -97,8 +100,8 @@ func TestProgramsOfPeers(t *testing.T) {
 	}
 }
 
-// TestLatency: the latency command needs no arguments, compares libraries with one write in flight per client, and writes an
-// HTML page.
+// TestLatency: the latency command needs no arguments, compares libraries with one write in flight
+// per client, and writes an HTML page.
 func TestLatency(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -148,7 +151,8 @@ func TestPeers(t *testing.T) {
 		out = t.TempDir()
 		return runBinary(t, binary, splitArgs("peers --stages --clients 8 --rounds 3 --duration 200ms --warmup 0s --out "+out)...)
 	})
-	// On a disturbed machine a target may exceed the ceiling; an extra line before this one then says so.
+	// On a disturbed machine a target may exceed the ceiling; an extra line before this one then
+	// says so.
 	if code != exitFailed || strings.Count(stderr, "\n") > 2 ||
 		!strings.Contains("\n"+stderr, "\n2 measurements failed, the first: etcd-new, 8 clients, round 1: panic: index out of range; results: "+out) {
 		t.Errorf("exit code %d, %q", code, stderr)
@@ -211,8 +215,8 @@ func tellsCeiling(stdout, ceiling string) bool {
 	return strings.Contains(stdout, "vs "+strings.TrimPrefix(ceiling, "ceiling-")) || strings.Contains(stdout, " times "+ceiling)
 }
 
-// TestPeersChosen: --peer selects the libraries, store wal adds the disk ceiling, and our engine in its own process reports
-// the same data as in this one.
+// TestPeersChosen: --peer selects the libraries, store wal adds the disk ceiling, and our engine in
+// its own process reports the same data as in this one.
 func TestPeersChosen(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -224,7 +228,8 @@ func TestPeersChosen(t *testing.T) {
 	})
 	results := saved(t, out)
 	var got []string
-	// On a disturbed machine a target may exceed a ceiling measured this briefly; the result must then say so.
+	// On a disturbed machine a target may exceed a ceiling measured this briefly; the result must
+	// then say so.
 	invalid := false
 	for _, r := range results {
 		got = append(got, r.Target)
@@ -248,8 +253,8 @@ func TestPeersChosen(t *testing.T) {
 	}
 }
 
-// TestPeersInterrupted: ctrl-C, which the measuring process receives too, ends the current measurement and saves the results
-// so far.
+// TestPeersInterrupted: ctrl-C, which the measuring process receives too, ends the current
+// measurement and saves the results so far.
 func TestPeersInterrupted(t *testing.T) {
 	binary := withPeers(t, "etcd")
 	run := exec.Command(binary, strings.Fields("peers --peer etcd --clients 8 --duration 1h --warmup 0s")...)
@@ -304,8 +309,9 @@ func TestFindProgram(t *testing.T) {
 	}
 }
 
-// TestFailingTargetIsTriedAgain: a failed target is retried once, in the next round of the same scenario, and gets a new
-// chance in the next scenario. The others are measured in every round, in the planned order.
+// TestFailingTargetIsTriedAgain: a failed target is retried once, in the next round of the same
+// scenario, and gets a new chance in the next scenario. The others are measured in every round, in
+// the planned order.
 func TestFailingTargetIsTriedAgain(t *testing.T) {
 	t.Parallel()
 	plan := setting.Defaults()

@@ -64,7 +64,8 @@ func (r *rejecting) Apply(entries []engine.Entry, results []engine.Result) error
 	return r.Machine.Apply(entries, results)
 }
 
-// workForThreeSeconds is the cost of a slow Snapshot or Sync: that of three entries at a capacity of one.
+// workForThreeSeconds is the cost of a slow Snapshot or Sync: that of three entries at a capacity
+// of one.
 func workForThreeSeconds() {
 	m := safety.NewMachine(0, 0)
 	m.Throttle(1)

@@ -27,7 +27,8 @@ func TestRustProgramsDoNotCompute(t *testing.T) {
 	}
 }
 
-// TestEveryProcessWithANodeComputes looks for the goroutines in the execution trace of each process.
+// TestEveryProcessWithANodeComputes looks for the goroutines in the execution trace of each
+// process.
 func TestEveryProcessWithANodeComputes(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -37,7 +38,8 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 		traces, out := "", ""
 		var code int
 		var stdout, stderr string
-		// The kernel reports CPU time in ticks, and a starved process may get less than one in a short run.
+		// The kernel reports CPU time in ticks, and a starved process may get less than one in a
+		// short run.
 		for d := 200 * time.Millisecond; d < time.Minute; d *= 4 {
 			code, stdout, stderr = measured(func() (int, string, string) {
 				traces, out = t.TempDir(), t.TempDir()
@@ -54,7 +56,8 @@ func TestEveryProcessWithANodeComputes(t *testing.T) {
 		if code != exitOK || !strings.Contains(stdout, "computing in bursts of 2ms") || saved(t, out)[0].Compute.String() != "2ms" {
 			t.Fatalf("exit code %d, %q\n%s", code, stderr, stdout)
 		}
-		// The goroutines make sure that each process takes time. A change of the leader leaves no figures.
+		// The goroutines make sure that each process takes time. A change of the leader leaves no
+		// figures.
 		if r := saved(t, out)[0]; r.Errors == 0 && (r.LeaderCPU <= 0 || r.FollowerCPU <= 0 || !strings.Contains(stdout, "follower cpu/put")) {
 			t.Errorf("connections %s: the leader took %v s and the follower %v s\n%s", connections, r.LeaderCPU, r.FollowerCPU, stdout)
 		}

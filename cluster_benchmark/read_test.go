@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestRunReadsEndToEnd: each kind of read is a separate scenario with its own figures. Ceilings don't support reads; they are
-// left out, and the output says so.
+// TestRunReadsEndToEnd: each kind of read is a separate scenario with its own figures. Ceilings
+// don't support reads; they are left out, and the output says so.
 func TestRunReadsEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
@@ -49,7 +49,8 @@ func TestNothingMeasured(t *testing.T) {
 	}
 }
 
-// TestEmbeddedReadsAtARate: a read index takes a round trip, and a library without reads is left out.
+// TestEmbeddedReadsAtARate: a read index takes a round trip, and a library without reads is left
+// out.
 func TestEmbeddedReadsAtARate(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

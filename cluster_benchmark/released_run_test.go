@@ -233,7 +233,8 @@ func (j *job) writeNode(certified bool) string {
 	return addresses[1]
 }
 
-// startNode starts a cluster of one node, with TLS if the line has an identity, and returns its address.
+// startNode starts a cluster of one node, with TLS if the line has an identity, and returns its
+// address.
 func (j *job) startNode() string {
 	identity := j.value("--identity")
 	if identity != "" {
@@ -249,7 +250,8 @@ func (j *job) startNode() string {
 	return address
 }
 
-// writeIdentity writes the certificate, the key and the authority of a node, or for 0 of a client, to one file.
+// writeIdentity writes the certificate, the key and the authority of a node, or for 0 of a client,
+// to one file.
 func (j *job) writeIdentity(name string, authority *trust.Authority, node codec.NodeID) {
 	issued, err := authority.Issue("test", node)
 	if err != nil {

@@ -106,7 +106,8 @@ func TestReleasedNodeFile(t *testing.T) {
 	}
 }
 
-// TestReleasedResults: every released field is still read, and written back with the same name and value.
+// TestReleasedResults: every released field is still read, and written back with the same name and
+// value.
 func TestReleasedResults(t *testing.T) {
 	lines := append(bytes.Split(bytes.TrimSpace(released(t, "results.jsonl")), []byte("\n")), released(t, "result.json"))
 	for i, old := range lines {
@@ -126,7 +127,8 @@ func TestReleasedResults(t *testing.T) {
 	}
 }
 
-// TestReleasedFormats: results of a released suite give the same files for other tools, byte for byte.
+// TestReleasedFormats: results of a released suite give the same files for other tools, byte for
+// byte.
 func TestReleasedFormats(t *testing.T) {
 	dir := t.TempDir()
 	table, benchmarks := filepath.Join(dir, "results.csv"), filepath.Join(dir, "results.txt")

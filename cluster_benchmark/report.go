@@ -153,7 +153,8 @@ func writePictures(out *output, files []string, reading histogramFlags, bars, hi
 	return nil
 }
 
-// writeRendered writes the file that a flag names. It replaces one that begins with the mark, and no other.
+// writeRendered writes the file that a flag names. It replaces one that begins with the mark, and
+// no other.
 func writeRendered(sources []report.Source, flag, name, mark string, render func(io.Writer, []report.Source) error) error {
 	result.FindDisturbed(report.Results(sources)...)
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() { // others may wait
@@ -177,7 +178,8 @@ func writeRendered(sources []report.Source, flag, name, mark string, render func
 }
 
 // replaceFile writes a file beside the old one and then renames it, so that a failure leaves the
-// old one intact. It writes in place to a device or pipe, and in a directory that takes no new files.
+// old one intact. It writes in place to a device or pipe, and in a directory that takes no new
+// files.
 func replaceFile(name string, data []byte) error {
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target

@@ -103,7 +103,8 @@ func pageOf(t *testing.T, name string, args ...string) string {
 	return string(page)
 }
 
-// TestReportHasNoLocalPaths: files keep the directories that tell them apart, and profiles are linked from the page.
+// TestReportHasNoLocalPaths: files keep the directories that tell them apart, and profiles are
+// linked from the page.
 func TestReportHasNoLocalPaths(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "someone")
 	var files []string

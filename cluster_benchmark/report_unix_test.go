@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestFullDiskLeavesTheReportIntact limits the size of files in a child process, which then runs the test's second half.
+// TestFullDiskLeavesTheReportIntact limits the size of files in a child process, which then runs
+// the test's second half.
 func TestFullDiskLeavesTheReportIntact(t *testing.T) {
 	const inChild = "REPORT_TEST_FULL_DISK"
 	if os.Getenv(inChild) != "" {

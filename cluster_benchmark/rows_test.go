@@ -55,7 +55,8 @@ func profileWithRows(t *testing.T, rows string) string {
 
 func TestRowsReachCSVAndCompare(t *testing.T) {
 	t.Parallel()
-	// The flag takes the name of the first row, so the header can't be derived from the first result.
+	// The flag takes the name of the first row, so the header can't be derived from the first
+	// result.
 	profile := profileWithRows(t, "{first: {warmup: 1s}, few: {clients: 2, payload: 64}, =many: {clients: 4}}")
 	file := ""
 	code, stdout, stderr := measured(func() (int, string, string) {

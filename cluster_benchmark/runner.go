@@ -23,7 +23,8 @@ type runner struct {
 	out  *output
 	// make measures one target in one round.
 	make func(ctx context.Context, q measure.Request) (*result.Result, error)
-	// prepare does what takes time before the first measurement, and show tells the results in its own way; nil for nothing, and a table.
+	// prepare does what takes time before the first measurement, and show tells the results in its
+	// own way; nil for nothing, and a table.
 	prepare func(ctx context.Context) error
 	show    func() error
 	// schedule calls [runner.step] for all measurements, and notice says before how long they take.
@@ -44,7 +45,8 @@ type runner struct {
 	// disks has the simulated disks of each sync time, whose files are below diskFolder.
 	disks      map[simulated]*simdisk.Disks
 	diskFolder string
-	// hosts is nil unless the plan has any. installed has the path of each target's program on them.
+	// hosts is nil unless the plan has any. installed has the path of each target's program on
+	// them.
 	hosts       *hosts.Cluster
 	installed   map[string]string
 	interrupted bool // ended early
@@ -61,8 +63,8 @@ func newRunner(plan setting.Plan, out *output) *runner {
 	return r
 }
 
-// run makes a run and writes its results. After any error but a usage error, what was measured is written and shown. It returns [errInterrupted]
-// if nothing else is wrong.
+// run makes a run and writes its results. After any error but a usage error, what was measured is
+// written and shown. It returns [errInterrupted] if nothing else is wrong.
 func (r *runner) run(ctx context.Context) error {
 	if err := r.open(); err != nil {
 		return err
@@ -216,7 +218,8 @@ func (r *runner) open() (err error) {
 	return nil
 }
 
-// outcome combines the errors of a run. Unusable figures come first, so that an interruption does not hide them.
+// outcome combines the errors of a run. Unusable figures come first, so that an interruption does
+// not hide them.
 func (r *runner) outcome(failure error) error {
 	var wrong []error
 	if i := slices.IndexFunc(r.results, r.failsRun); i >= 0 {
@@ -327,9 +330,10 @@ func (r *runner) step(ctx context.Context, s setting.Scenario, targets []string,
 	return errors.Join(failure, r.out.save(done, true))
 }
 
-// recheckCeilings measures a target again with each ceiling that it has exceeded, since one round can't
-// tell noise from a bad ceiling. Profiles would be overwritten, so a profiled run is not repeated.
-// s is the scenario as it was planned: the key of a result lacks some settings, and changes others.
+// recheckCeilings measures a target again with each ceiling that it has exceeded, since one round
+// can't tell noise from a bad ceiling. Profiles would be overwritten, so a profiled run is not
+// repeated. s is the scenario as it was planned: the key of a result lacks some settings, and
+// changes others.
 func (r *runner) recheckCeilings(ctx context.Context, s setting.Scenario, one *result.Result) (failure error) {
 	for _, ceiling := range one.Exceeded() {
 		var pair []result.Result
@@ -356,8 +360,8 @@ func (r *runner) recheckCeilings(ctx context.Context, s setting.Scenario, one *r
 	return failure
 }
 
-// measure measures one target in one round. The result is nil if there is none. If ctx ends, the run is interrupted, and the result
-// until then is returned.
+// measure measures one target in one round. The result is nil if there is none. If ctx ends, the
+// run is interrupted, and the result until then is returned.
 func (r *runner) measure(ctx context.Context, s setting.Scenario, round int) (one *result.Result, err error) {
 	defer func() { err = errors.Join(err, r.out.data.Empty()) }()
 	warmup, duration := r.plan.PartOf(s).Times(s.Target)

@@ -180,7 +180,8 @@ func TestInterruptionIsNoFailure(t *testing.T) {
 	}
 }
 
-// TestTargetAboveACeilingIsMeasuredAgain: whether it stays above or not, its figures stand and the run passes.
+// TestTargetAboveACeilingIsMeasuredAgain: whether it stays above or not, its figures stand and the
+// run passes.
 func TestTargetAboveACeilingIsMeasuredAgain(t *testing.T) {
 	t.Parallel()
 	for again, wantRatio := range map[float64]float64{2000: 0.5, 900: 0} {

@@ -17,7 +17,8 @@ func ask(request string) (code int, stdout, stderr string) {
 	return code, out.String(), words.String()
 }
 
-// TestMeasureCommand: this binary answers requests for its own targets, as a program around another library does.
+// TestMeasureCommand: this binary answers requests for its own targets, as a program around another
+// library does.
 func TestMeasureCommand(t *testing.T) {
 	t.Parallel()
 	for target, backend := range map[string]string{"millrace": "tidwall", "ceiling-disk": ""} {

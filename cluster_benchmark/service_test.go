@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestServiceEndToEnd runs both rows, with a process per node and in one. The safety check passes only
-// if the result has the books of every node's clients.
+// TestServiceEndToEnd runs both rows, with a process per node and in one. The safety check passes
+// only if the result has the books of every node's clients.
 func TestServiceEndToEnd(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()

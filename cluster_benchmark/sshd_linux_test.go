@@ -19,7 +19,8 @@ import (
 // These are not in every PATH.
 const sshd, nft = "/usr/sbin/sshd", "/usr/sbin/nft"
 
-// sshHosts is the hosts a, b and c: an sshd in each of three network namespaces, with a disk of its own.
+// sshHosts is the hosts a, b and c: an sshd in each of three network namespaces, with a disk of its
+// own.
 type sshHosts struct {
 	namespaces, addresses []string
 	servers               []*started

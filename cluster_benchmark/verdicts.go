@@ -39,8 +39,8 @@ func (v *verdictFiles) addFlags(c *cobra.Command) {
 	}
 }
 
-// open refuses paths that could not be written after a long measurement. If one of them is standard output, it
-// sends all other text to standard error. Errors are usage errors.
+// open refuses paths that could not be written after a long measurement. If one of them is standard
+// output, it sends all other text to standard error. Errors are usage errors.
 func (v *verdictFiles) open(out *output) error {
 	taken := map[string]string{} // flags by their paths
 	for _, f := range formats {
@@ -66,9 +66,9 @@ func (v *verdictFiles) open(out *output) error {
 	return nil
 }
 
-// prepare returns why a file can't take verdicts. It creates missing directories. An existing file must be empty, as
-// the summary of a CI job is, or have earlier verdicts. It is emptied, so that these can't pass for the verdicts of a
-// command that fails before it has any.
+// prepare returns why a file can't take verdicts. It creates missing directories. An existing file
+// must be empty, as the summary of a CI job is, or have earlier verdicts. It is emptied, so that
+// these can't pass for the verdicts of a command that fails before it has any.
 func (f *verdictFormat) prepare(path string) error {
 	_, err := os.Stat(path)
 	switch {

@@ -20,7 +20,8 @@ func skipWithoutCheckout(t *testing.T) {
 	}
 }
 
-// TestVersus compares a commit with this checkout, in interleaved rounds. Building the commit takes most of the time.
+// TestVersus compares a commit with this checkout, in interleaved rounds. Building the commit takes
+// most of the time.
 func TestVersus(t *testing.T) {
 	t.Parallel()
 	skipWithoutBuilds(t)

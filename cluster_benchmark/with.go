@@ -136,8 +136,9 @@ func (c *checkout) checkTakesWorkload(ctx context.Context, b *side) error {
 	return nil
 }
 
-// linkWorkload returns the environment and the flags with which go build adds the workload, if there
-// is one, to the suite in source. The files for that go into dir. stamp has the suite's linker flags.
+// linkWorkload returns the environment and the flags with which go build adds the workload, if
+// there is one, to the suite in source. The files for that go into dir. stamp has the suite's
+// linker flags.
 func linkWorkload(ctx context.Context, source, dir, stamp string) (env, flags []string, err error) {
 	if !own.Linked() {
 		return nil, nil, nil

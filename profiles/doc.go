@@ -27,15 +27,18 @@
 // # Promises
 //
 //   - The name of a profile is its file's name without ".yaml".
-//   - Each file starts with a comment that says what it is for and how to vary it, and states every setting it relies
-//     on, so that a change of a default does not change a profile.
-//   - Keys and values are checked by package setting of the suite, by name and line; its test reads every file here.
-//   - A micro.txt has what go test prints and nothing else but comments, as of which commit it is: benchstat compares only files
-//     whose lines "key: value" are the same, so "# " stands before any other.
+//   - Each file starts with a comment that says what it is for and how to vary it, and states every
+//     setting it relies on, so that a change of a default does not change a profile.
+//   - Keys and values are checked by package setting of the suite, by name and line; its test reads
+//     every file here.
+//   - A micro.txt has what go test prints and nothing else but comments, as of which commit it is:
+//     benchstat compares only files whose lines "key: value" are the same, so "# " stands before
+//     any other.
 //
 // # Decisions
 //
-// Profiles are data, not Go: a user's own file, given by its path, is treated the same way. Copy one to begin.
+// Profiles are data, not Go: a user's own file, given by its path, is treated the same way. Copy
+// one to begin.
 //
 // # Reading order
 //

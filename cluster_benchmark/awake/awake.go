@@ -27,7 +27,8 @@ func Stop(loops *child.Process) error {
 	}
 }
 
-// Child starts the loops for the parent process, and returns when in ends. The process must then exit, since nothing else stops them.
+// Child starts the loops for the parent process, and returns when in ends. The process must then
+// exit, since nothing else stops them.
 func Child(in io.Reader, out io.Writer) error {
 	return child.Serve(in, out, func(struct{}) (child.Service, error) {
 		return child.Service{Answer: struct{}{}, Close: func() error { return nil }}, startLoops()

@@ -132,7 +132,8 @@ func TestLoopsEndWithAKilledRun(t *testing.T) {
 	}
 }
 
-// TestLoopsIgnoreAMemoryLimit: GOMEMLIMIT is meant for the targets. A collection would wait for the loops for ever.
+// TestLoopsIgnoreAMemoryLimit: GOMEMLIMIT is meant for the targets. A collection would wait for the
+// loops for ever.
 func TestLoopsIgnoreAMemoryLimit(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

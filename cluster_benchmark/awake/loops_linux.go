@@ -43,7 +43,8 @@ func startLoops() error {
 	return nil
 }
 
-// startLoop sets the thread up from outside: on a busy machine, one of the idle class would take long to report back.
+// startLoop sets the thread up from outside: on a busy machine, one of the idle class would take
+// long to report back.
 func startLoop(core int) error {
 	thread := make(chan int, 1)
 	// Goroutine: spins; ends with the process.

@@ -50,7 +50,8 @@ func Limits(root fs.FS) (all []Limit) {
 // directory is where a cgroup appears. It has one in each mount that contains it.
 type directory struct{ group, path string }
 
-// directories returns those of a cgroup and of its visible ancestors, if it may have a CPU quota. controllers is "" in version 2.
+// directories returns those of a cgroup and of its visible ancestors, if it may have a CPU quota.
+// controllers is "" in version 2.
 func directories(root fs.FS, controllers, group string) (all []directory) {
 	hasCPU := func(list string) bool { return slices.Contains(strings.Split(list, ","), "cpu") }
 	for mount := range strings.Lines(text(root, "proc/self/mountinfo")) {
@@ -67,7 +68,8 @@ func directories(root fs.FS, controllers, group string) (all []directory) {
 		// In a container, the mount may begin at the container's own cgroup.
 		top, point := place[3], strings.TrimPrefix(place[4], "/")
 		if path.Base(top) == ".." {
-			// The mount begins at an ancestor outside this cgroup namespace, and the way down is hidden.
+			// The mount begins at an ancestor outside this cgroup namespace, and the way down is
+			// hidden.
 			all = append(all, directory{top, point})
 		}
 		if top != "/" && !strings.HasPrefix(group+"/", top+"/") {

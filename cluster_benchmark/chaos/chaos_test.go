@@ -23,7 +23,8 @@ var long = flag.Bool("chaos.long", false, "look for every planted fault under al
 
 func run(t *testing.T, o Options) (*Outcome, error) {
 	t.Helper()
-	// Every second node writes past the page cache, and the planted faults need syncs that take time.
+	// Every second node writes past the page cache, and the planted faults need syncs that take
+	// time.
 	o.Dir, o.Program, o.Arguments, o.Tell = testenv.DiskDir(t), os.Args[0], []string{"node"}, func(line string) { t.Log(line) }
 	out, err := Run(t.Context(), o)
 	if out == nil {
@@ -59,14 +60,15 @@ func TestSyncsAreCounted(t *testing.T) {
 	}
 }
 
-// TestClusterKeepsItsPromises leaves the other two faults to [TestSyncsAreCounted] and [TestSeveralGroups],
-// unless the long form runs.
+// TestClusterKeepsItsPromises leaves the other two faults to [TestSyncsAreCounted] and
+// [TestSeveralGroups], unless the long form runs.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	t.Parallel()
 	keepsItsPromises(t, true, setting.NetPlain, testenv.Pick([]string{"kill-all"}, []string{"kill-leader", "kill-all", "exchange"})...)
 }
 
-// TestSeveralGroups: each node is a host, and the checks are made for each group, whose faults name it.
+// TestSeveralGroups: each node is a host, and the checks are made for each group, whose faults name
+// it.
 func TestSeveralGroups(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -186,7 +188,8 @@ func TestOwedFaultsCome(t *testing.T) {
 	}
 }
 
-// TestPartitionsAreDrawn: each node is the one that stands alone, or in the middle, at some time; there the leader would notice nothing.
+// TestPartitionsAreDrawn: each node is the one that stands alone, or in the middle, at some time;
+// there the leader would notice nothing.
 func TestPartitionsAreDrawn(t *testing.T) {
 	f, err := newCluster(&Options{Nodes: 3, Dir: t.TempDir(), Plain: true})
 	if err != nil {

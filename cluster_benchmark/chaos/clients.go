@@ -175,7 +175,8 @@ func (c *clients) catchUp(ctx context.Context) {
 	began := time.Now()
 	defer c.extraPatience.Store(0)
 	caughtUp := func() bool {
-		// On a slow machine calls time out without a fault, so they get more time the longer this takes.
+		// On a slow machine calls time out without a fault, so they get more time the longer this
+		// takes.
 		c.extraPatience.Store(int64(time.Since(began)))
 		return c.excessUnknown() <= 0
 	}
@@ -253,8 +254,8 @@ func (c *client) append(ctx context.Context) {
 	c.recorder.Append(a)
 }
 
-// retriesMax bounds the retries of an append in a session, and retryRest is the pause before each. Together they outlast nodes that are
-// down.
+// retriesMax bounds the retries of an append in a session, and retryRest is the pause before each.
+// Together they outlast nodes that are down.
 const retriesMax, retryRest = 20, 4 * dialPause
 
 // appendInSession appends a value in the client's session. It retries up to retriesMax times while

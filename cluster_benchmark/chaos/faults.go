@@ -224,7 +224,8 @@ func powerLoss(name, about string, who func(*injection) []int) *Kind {
 // segments, and snapshots.
 var damaged = []string{"node/*", "node/wal/0*", "node/snapshot/*/*"}
 
-// flip damages a file of a stopped node and then replaces the node, since its copy can't be trusted.
+// flip damages a file of a stopped node and then replaces the node, since its copy can't be
+// trusted.
 func flip(ctx context.Context, s *injection) (string, healer, error) {
 	n := s.some(1, s.leader)[0]
 	if err := s.kill(n); err != nil {

@@ -22,7 +22,8 @@ func TestInOwnNetworks(t *testing.T) {
 	keepsItsPromises(t, false, setting.NetTLS, "kill-leader", "power-all", "exchange")
 }
 
-// TestMissingSyncIsFound: nodes that answer before the sync of their logs lose acknowledged writes with the power.
+// TestMissingSyncIsFound: nodes that answer before the sync of their logs lose acknowledged writes
+// with the power.
 func TestMissingSyncIsFound(t *testing.T) {
 	isFound(t, Options{Nodes: 3, Duration: 12 * time.Second, Faults: []string{"power-all"}, Plant: member.FaultAnswerBeforeSync})
 }

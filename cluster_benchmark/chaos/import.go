@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Origins of a node's initial data in the second cluster. Cluster name, node ids and membership are those of the exported cluster.
+// Origins of a node's initial data in the second cluster. Cluster name, node ids and membership are
+// those of the exported cluster.
 const (
 	newExport    = "import"          // imported from the newest export
 	oldExport    = "older import"    // imported from an earlier export by mistake
@@ -44,7 +45,8 @@ const (
 	unserved  = "a cluster that was made from an export does not serve on all nodes, or lacks what was exported"
 )
 
-// importBesideOld makes a second cluster from an export. It uses small clusters of its own, not the cluster under test.
+// importBesideOld makes a second cluster from an export. It uses small clusters of its own, not the
+// cluster under test.
 func importBesideOld(ctx context.Context, s *injection) (string, healer, error) {
 	from := slices.Clone(origins[s.random.IntN(len(origins))])
 	s.random.Shuffle(len(from), func(i, j int) { from[i], from[j] = from[j], from[i] })
@@ -53,8 +55,9 @@ func importBesideOld(ctx context.Context, s *injection) (string, healer, error) 
 	return fmt.Sprintf("%s; %d of %d nodes serve", strings.Join(from, ", "), serve, len(from)), nil, err
 }
 
-// reimport makes a cluster on loopback, exports its state, and makes the second cluster under the same name. It compares the states
-// that its nodes return to linearizable reads, and returns the number of nodes that answer.
+// reimport makes a cluster on loopback, exports its state, and makes the second cluster under the
+// same name. It compares the states that its nodes return to linearizable reads, and returns the
+// number of nodes that answer.
 func (s *injection) reimport(ctx context.Context, from []string) (serve int, err error) {
 	o := *s.opts
 	o.Nodes, o.Groups, o.Plain, o.From, o.Plant = len(from), 1, true, "", ""
@@ -100,8 +103,8 @@ type second struct {
 	value uint64   // last value appended
 }
 
-// exportedValues is the number of values in the newest export: twice as many as in the older one, and two thirds of those in the old
-// directories.
+// exportedValues is the number of values in the newest export: twice as many as in the older one,
+// and two thirds of those in the old directories.
 const exportedValues = 20
 
 func (c *second) export(origin string) string { return filepath.Join(c.testbed.Folder(), origin) }
@@ -201,8 +204,8 @@ func (c *second) write(ctx context.Context) {
 	})
 }
 
-// settled returns the states of the nodes that answer linearizable reads, once they are equal or the time is up: a write without an answer may take
-// effect late.
+// settled returns the states of the nodes that answer linearizable reads, once they are equal or
+// the time is up: a write without an answer may take effect late.
 func (c *second) settled(ctx context.Context) (states []safety.State) {
 	await(ctx, answerMax, func() bool {
 		states = nil

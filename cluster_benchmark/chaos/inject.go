@@ -119,7 +119,8 @@ func (s *injector) next() []*Kind {
 	return next
 }
 
-// triesMax bounds the attempts of a fault that hits nothing, such as a failing disk while its node writes nothing.
+// triesMax bounds the attempts of a fault that hits nothing, such as a failing disk while its node
+// writes nothing.
 const triesMax = 4
 
 // owed returns a fault that must still be injected after the time is up, or nil. That is one that

@@ -269,8 +269,8 @@ func (s *injection) readmit(ctx context.Context, hosts []int) error {
 	return nil
 }
 
-// catchUp waits until a node has applied its leaders' logs, or it is clear that it won't. In the second case it returns the reason, and whether the engine
-// has refused the node for good.
+// catchUp waits until a node has applied its leaders' logs, or it is clear that it won't. In the
+// second case it returns the reason, and whether the engine has refused the node for good.
 func (s *injection) catchUp(ctx context.Context, n int) (refused bool, why, err error) {
 	began, since := time.Now(), time.Now()
 	err = s.until(ctx, fmt.Sprintf("node %d after its restoration", s.host(n).node()), func(ctx context.Context) error {

@@ -37,7 +37,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestRefusedNodeIsReplaced: a node that the engine refuses is replaced, which is no fault. One that catches up stays.
+// TestRefusedNodeIsReplaced: a node that the engine refuses is replaced, which is no fault. One
+// that catches up stays.
 func TestRefusedNodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	s := plainly(t)
@@ -55,7 +56,8 @@ func TestRefusedNodeIsReplaced(t *testing.T) {
 	}
 }
 
-// TestConnectionThatOutlivesItsProcess uses a connection to another node as one that a kill leaves open.
+// TestConnectionThatOutlivesItsProcess uses a connection to another node as one that a kill leaves
+// open.
 func TestConnectionThatOutlivesItsProcess(t *testing.T) {
 	t.Parallel()
 	s := plainly(t)
@@ -74,7 +76,8 @@ func TestConnectionThatOutlivesItsProcess(t *testing.T) {
 	must(t, s.recover(t.Context()))
 }
 
-// TestDocumentedImport: a cluster that is made as the engine's documentation says serves on all nodes.
+// TestDocumentedImport: a cluster that is made as the engine's documentation says serves on all
+// nodes.
 func TestDocumentedImport(t *testing.T) {
 	t.Parallel()
 	s := plainly(t)
@@ -88,7 +91,8 @@ func TestDocumentedImport(t *testing.T) {
 	}
 }
 
-// TestStatesOfSecondCluster: all states that its nodes call linearizable are equal, and all nodes serve where none has a reason to refuse.
+// TestStatesOfSecondCluster: all states that its nodes call linearizable are equal, and all nodes
+// serve where none has a reason to refuse.
 func TestStatesOfSecondCluster(t *testing.T) {
 	list := func(n int) []uint64 { return slices.Repeat([]uint64{7}, n) }
 	whole := exportedValues + 3

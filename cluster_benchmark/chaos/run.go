@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// lastLookMax bounds the wait for the nodes' states after a failure, since the cluster may never recover.
+// lastLookMax bounds the wait for the nodes' states after a failure, since the cluster may never
+// recover.
 const lastLookMax = 30 * time.Second
 
 // Run injects faults into a cluster and returns the outcome, which is nil if the cluster could not
@@ -86,7 +87,8 @@ func Run(ctx context.Context, o Options) (_ *Outcome, err error) {
 
 const crashed = "the process of a node crashed"
 
-// stopAll ends all nodes at the same moment, if possible by a power loss, so that their later state comes from their disks.
+// stopAll ends all nodes at the same moment, if possible by a power loss, so that their later state
+// comes from their disks.
 func (f *cluster) stopAll(ctx context.Context) error {
 	all := &injection{cluster: f}
 	err := all.blackout(ctx, f.numbers())

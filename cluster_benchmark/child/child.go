@@ -21,7 +21,8 @@ type Process struct {
 	stdin io.WriteCloser
 }
 
-// Start starts a program, sends it the request, and waits until it has written its answer. name stands for it in errors.
+// Start starts a program, sends it the request, and waits until it has written its answer. name
+// stands for it in errors.
 func Start(ctx context.Context, name string, program *exec.Cmd, request, answer any) (*Process, error) {
 	line, err := json.Marshal(request)
 	if err != nil {
@@ -87,8 +88,8 @@ type Service struct {
 	Close func() error
 }
 
-// Serve is the child's side: it reads the request, opens the service, and closes it when in ends. The error says why
-// the service could not be opened, or failed.
+// Serve is the child's side: it reads the request, opens the service, and closes it when in ends.
+// The error says why the service could not be opened, or failed.
 func Serve[Request any](in io.Reader, out io.Writer, open func(Request) (Service, error)) error {
 	lines := bufio.NewReader(in)
 	line, err := lines.ReadBytes('\n')

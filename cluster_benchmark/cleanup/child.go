@@ -16,7 +16,8 @@ type Child struct {
 }
 
 // Watch starts a process after [Bind], unless it is detached.
-// Its standard error goes to output, and so does its standard output if the caller has not taken it.
+// Its standard error goes to output, and so does its standard output if the caller has not taken
+// it.
 func Watch(process *exec.Cmd, output *Output) (*Child, error) {
 	process.Stderr = output
 	if process.Stdout == nil {
@@ -57,7 +58,8 @@ func (c *Child) Err() error {
 	return c.err
 }
 
-// Reason waits until the process has ended, and returns its output from a panic on, or its last line.
+// Reason waits until the process has ended, and returns its output from a panic on, or its last
+// line.
 func (c *Child) Reason() string {
 	<-c.ended
 	return c.reason

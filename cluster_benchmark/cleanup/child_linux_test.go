@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// TestProcessesEndWithTheRun: a process ends at once when the one is gone that has started it, even if it is stopped.
+// TestProcessesEndWithTheRun: a process ends at once when the one is gone that has started it, even
+// if it is stopped.
 func TestProcessesEndWithTheRun(t *testing.T) {
 	if _, err := exec.LookPath("sleep"); err != nil {
 		t.Skip(err)

@@ -11,7 +11,8 @@ import (
 // NewDirectories lists the directories that a run has created, parents first.
 type NewDirectories []string
 
-// Create creates a directory and its parents if they are missing, and checks that it can take files.
+// Create creates a directory and its parents if they are missing, and checks that it can take
+// files.
 func (n *NewDirectories) Create(dir string) error {
 	var missing []string
 	for at := filepath.Clean(dir); at != filepath.Dir(at); at = filepath.Dir(at) {

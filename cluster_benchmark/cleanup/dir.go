@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// A run's directory has this prefix. It contains a directory for data, and a record with its own path, by which copies are recognized.
+// A run's directory has this prefix. It contains a directory for data, and a record with its own
+// path, by which copies are recognized.
 const (
 	prefix     = "data-"
 	recordName = ".run"
@@ -73,7 +74,8 @@ func (d *Dir) Remove() error {
 	return err
 }
 
-// Sweep removes the directories of killed runs in folder. It returns them, and an error for what could not be removed.
+// Sweep removes the directories of killed runs in folder. It returns them, and an error for what
+// could not be removed.
 func Sweep(folder string) (removed []string, err error) {
 	if folder, err = filepath.Abs(folder); err != nil {
 		return nil, err

@@ -6,9 +6,10 @@
 //
 // # Promises
 //
-//   - Only directories are removed that a run has made, with a record that it locks until its end. A directory that is locked, has no record, or
-//     was moved or copied stays.
-//   - On Linux, the processes of a run end with it, even stopped ones. Elsewhere they end themselves when they notice that their parent is gone.
+//   - Only directories are removed that a run has made, with a record that it locks until its end.
+//     A directory that is locked, has no record, or was moved or copied stays.
+//   - On Linux, the processes of a run end with it, even stopped ones. Elsewhere they end
+//     themselves when they notice that their parent is gone.
 //   - If files can't be locked, nothing is removed.
 //
 // # Reading order

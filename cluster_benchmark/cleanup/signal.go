@@ -28,13 +28,15 @@ func Context(parent context.Context) (ctx context.Context, stop context.CancelFu
 	}
 }
 
-// Served is [Context] for a child process: the context also ends when the parent calls [Interrupt], or is gone.
+// Served is [Context] for a child process: the context also ends when the parent calls [Interrupt],
+// or is gone.
 func Served(parent context.Context) (context.Context, context.CancelFunc) {
 	signalled, stop := Context(parent)
 	ctx, end := context.WithCancel(signalled)
 	wait := watchParent()
 	done := make(chan struct{})
-	// Goroutine: watches the parent process; ends when that is gone or interrupts this one, or with ctx.
+	// Goroutine: watches the parent process; ends when that is gone or interrupts this one, or with
+	// ctx.
 	go func() {
 		defer close(done)
 		wait(ctx)

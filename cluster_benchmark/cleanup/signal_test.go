@@ -35,7 +35,8 @@ func play(t *testing.T, role string) {
 	fmt.Println("cleans up")
 }
 
-// TestServedEnds checks that a child gets to clean up when it is interrupted, and when its parent is killed.
+// TestServedEnds checks that a child gets to clean up when it is interrupted, and when its parent
+// is killed.
 func TestServedEnds(t *testing.T) {
 	if role := os.Getenv(roleVariable); role != "" {
 		play(t, role)

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Start makes a goroutine for each of Go's processors compute for the time burst, rest for as long, and so on. With a burst
-// of 0 it does nothing. stop returns when they have ended, and may be called again.
+// Start makes a goroutine for each of Go's processors compute for the time burst, rest for as long,
+// and so on. With a burst of 0 it does nothing. stop returns when they have ended, and may be
+// called again.
 func Start(burst time.Duration) (stop func()) {
 	if burst <= 0 {
 		return func() {}

@@ -38,8 +38,8 @@ const (
 type agent struct {
 	dir     *cleanup.Dir
 	session *smux.Session
-	// using is read-locked for each process that may write to the data directory. There is no single
-	// owner: each call has its own goroutine.
+	// using is read-locked for each process that may write to the data directory. There is no
+	// single owner: each call has its own goroutine.
 	using sync.RWMutex
 	// last is the previous reading for opLoad. It needs the write lock of using.
 	last reading
@@ -193,8 +193,8 @@ func (a *agent) remove() error {
 const (
 	// startBytesMin has room for the programs, a log that is being reused, and the reserve.
 	startBytesMin = 400 << 20
-	// reserveBytes is the size of the largest file that a library allocates at once. With less, a node
-	// may fail, and its library would get the blame.
+	// reserveBytes is the size of the largest file that a library allocates at once. With less, a
+	// node may fail, and its library would get the blame.
 	reserveBytes  = 64 << 20
 	spaceInterval = 200 * time.Millisecond
 )

@@ -107,7 +107,8 @@ func call(ctx context.Context, stream io.ReadWriteCloser, q request, note func([
 // task is a call as its receiver sees it.
 type task struct {
 	request
-	// stopped ends when the caller asks for that, or with aborted, which ends when the caller is gone.
+	// stopped ends when the caller asks for that, or with aborted, which ends when the caller is
+	// gone.
 	stopped, aborted context.Context
 	note             func([]byte)
 	// sent, if set, counts the bytes that [forward] has sent.

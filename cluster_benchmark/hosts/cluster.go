@@ -41,13 +41,15 @@ func (h *host) address(offset int) string {
 	return net.JoinHostPort(h.Address, strconv.Itoa(h.Port+offset))
 }
 
-// Config says how a [Cluster] works and talks to the user. Several goroutines may call its functions at once.
+// Config says how a [Cluster] works and talks to the user. Several goroutines may call its
+// functions at once.
 type Config struct {
 	// Dir is the directory for data on each host.
 	Dir string
 	// KeepsDuration forbids lengthening the rounds that have too few writes for a p99.
 	KeepsDuration bool
-	// Show replaces the live line, which the user sees if Live is set. Tell prints a line that stays.
+	// Show replaces the live line, which the user sees if Live is set. Tell prints a line that
+	// stays.
 	Show, Tell func(text string)
 	Live       bool
 }
@@ -150,7 +152,8 @@ func (c *Cluster) Start(ctx context.Context, suite Program) error {
 	return nil
 }
 
-// serve passes on the requests of a host's launchers, and fails the cluster when the connection ends.
+// serve passes on the requests of a host's launchers, and fails the cluster when the connection
+// ends.
 func (c *Cluster) serve(h *host) {
 	for {
 		stream, err := h.session.AcceptStream()
@@ -215,7 +218,8 @@ func (c *Cluster) Install(ctx context.Context, name string, program Program) (pa
 	})
 }
 
-// Close ends the agents, and waits until they have cleaned up. It does not repeat the failure of a host.
+// Close ends the agents, and waits until they have cleaned up. It does not repeat the failure of a
+// host.
 func (c *Cluster) Close() error {
 	failed := c.alive.Err() != nil
 	c.fail(nil)

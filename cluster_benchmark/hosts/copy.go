@@ -15,7 +15,8 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// packed is a program as it is, and compressed. The format is gzip, which a host can unpack before it has the suite.
+// packed is a program as it is, and compressed. The format is gzip, which a host can unpack before
+// it has the suite.
 type packed struct{ plain, compressed []byte }
 
 // gzipLevel is the last that makes programs much smaller.
@@ -80,7 +81,8 @@ func (c *Cluster) copyToEach(ctx context.Context, name string, program Program, 
 	})
 }
 
-// The progress of a copy is shown at the first interval. Without a live line, it is told at the second.
+// The progress of a copy is shown at the first interval. Without a live line, it is told at the
+// second.
 const (
 	showInterval = 200 * time.Millisecond
 	tellInterval = 5 * time.Second

@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 )
 
-// Error says why a host can't be used. Any function of the user's end may return it; the caller ends the run.
+// Error says why a host can't be used. Any function of the user's end may return it; the caller
+// ends the run.
 type Error struct {
 	Host string
 	Err  error

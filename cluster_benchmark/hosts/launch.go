@@ -16,7 +16,8 @@ import (
 // LaunchCommand is the first argument of a program that is to call [Launch] with the next two.
 const LaunchCommand = "launch-process"
 
-// Launch stands in for [node.Child] of a program on the host at a position. Killing this process kills the node.
+// Launch stands in for [node.Child] of a program on the host at a position. Killing this process
+// kills the node.
 func Launch(position, program string, in io.Reader, out io.Writer) error {
 	at, err := strconv.Atoi(position)
 	if err != nil {

@@ -48,7 +48,8 @@ func bootID() []byte {
 }
 
 // others returns the cores that other programs kept busy on a host, given the replies of all to
-// opLoad; nil if unknown. Hosts that share a kernel see each other's nodes, which are no such programs.
+// opLoad; nil if unknown. Hosts that share a kernel see each other's nodes, which are no such
+// programs.
 func (c *Cluster) others(at int, replies []reply) *float64 {
 	here := replies[at].Load
 	if here.Seconds == 0 {

@@ -30,7 +30,8 @@ func (c *Cluster) placement(s setting.Scenario) []*host {
 	return placed
 }
 
-// links returns the addresses of the nodes, and how they are started. A node that joins shares the last host.
+// links returns the addresses of the nodes, and how they are started. A node that joins shares the
+// last host.
 func (c *Cluster) links(placed []*host, program string) (links []target.Link) {
 	add := func(h *host, offset int) {
 		link := target.Link{Listen: h.address(offset), Address: h.address(offset), Clients: h.address(offset + 1)}
@@ -79,7 +80,8 @@ func (c *Cluster) Measure(ctx context.Context, command measure.Command, nodes st
 const repeatsMax = 3
 
 // suffersFromOutage reports whether a measurement may have depended on the user's connection: it
-// did not finish, or has an event that starts a node. A violation of safety is never put down to that.
+// did not finish, or has an event that starts a node. A violation of safety is never put down to
+// that.
 func suffersFromOutage(one *result.Result, err error) bool {
 	if one == nil {
 		return err != nil && !errors.Is(err, measure.ErrUnsupported)
@@ -90,7 +92,8 @@ func suffersFromOutage(one *result.Result, err error) bool {
 	return err != nil || !one.OK() || one.Event == setting.EventLeaderKill || one.Event == setting.EventSnapshot
 }
 
-// discard removes the profiles of a result, which may be nil, so that the next one can have their names.
+// discard removes the profiles of a result, which may be nil, so that the next one can have their
+// names.
 func discard(one *result.Result) (err error) {
 	for _, name := range cmp.Or(one, new(result.Result)).ProfileFiles {
 		err = errors.Join(err, os.Remove(name))
@@ -139,7 +142,8 @@ func (c *Cluster) measureOnce(ctx context.Context, command measure.Command, node
 		_, err = c.askAll(request{Op: opEmpty})
 	}
 	if troubled := failure != nil || (one != nil && !one.OK()); troubled && err == nil && ctx.Err() == nil {
-		// If the network is the cause, all later measurements would fail too, and blame their libraries.
+		// If the network is the cause, all later measurements would fail too, and blame their
+		// libraries.
 		_, err = c.roundTrips(c.alive)
 	}
 	return one, cmp.Or(err, failure)
@@ -153,7 +157,8 @@ func inDataDir(name string) string {
 	return path.Join(dataDir, filepath.Base(name))
 }
 
-// askAll returns each host's reply. It works after an interruption too, whose result is still wanted.
+// askAll returns each host's reply. It works after an interruption too, whose result is still
+// wanted.
 func (c *Cluster) askAll(q request) ([]reply, error) {
 	replies := make([]reply, len(c.hosts))
 	return replies, c.each(c.alive, func(ctx context.Context, h *host) (err error) {
@@ -204,7 +209,8 @@ func (c *Cluster) collect(line []byte, placed []*host, profiles profile.Files) (
 
 func micros(d time.Duration) float64 { return float64(d) / float64(time.Microsecond) }
 
-// fetch copies a profile from the host that wrote it to the directory for its kind, and returns its new path.
+// fetch copies a profile from the host that wrote it to the directory for its kind, and returns its
+// new path.
 func (c *Cluster) fetch(name string, wanted profile.Files) (string, error) {
 	beside := map[string]string{profile.CPUExtension: wanted.CPU, profile.TraceExtension: wanted.Trace}[path.Ext(name)]
 	if beside == "" {

@@ -25,8 +25,9 @@ func (c *Cluster) stopMeters() (traces, error) {
 func (c *Cluster) addPauses(one *result.Result, placed []*host, t traces) {
 	replyOf := func(h *host) reply { return t.replies[slices.Index(c.hosts, h)] }
 	for i, h := range placed {
-		// The result's times are by the clock of the clients' host. The hosts read their clocks at some
-		// moment of the call, so a smaller difference than its duration is no sign of an offset.
+		// The result's times are by the clock of the clients' host. The hosts read their clocks at
+		// some moment of the call, so a smaller difference than its duration is no sign of an
+		// offset.
 		ahead := replyOf(h).Now.Sub(replyOf(placed[0]).Now)
 		if ahead.Abs() <= t.took {
 			ahead = 0

@@ -36,7 +36,8 @@ func listen(t *task) error {
 	return nil
 }
 
-// dial checks that [listen] answers at the task's addresses, and returns the round trip to the first.
+// dial checks that [listen] answers at the task's addresses, and returns the round trip to the
+// first.
 func dial(t *task) (trip time.Duration, err error) {
 	for i, address := range t.Addresses {
 		conn, err := greeted(t.stopped, address, t.Data)

@@ -15,8 +15,9 @@ const promptVariable = "MILLRACE_SSH_PROMPT"
 // promptWords begin the line that reports a prompt.
 const promptWords = "ssh prompts for "
 
-// withoutPrompts returns an environment in which ssh passes its prompts to [RefusePrompt]. BatchMode
-// does not apply to a jump host, to which ssh would send empty passwords until it is locked out.
+// withoutPrompts returns an environment in which ssh passes its prompts to [RefusePrompt].
+// BatchMode does not apply to a jump host, to which ssh would send empty passwords until it is
+// locked out.
 func withoutPrompts() ([]string, error) {
 	self, err := os.Executable()
 	return append(os.Environ(), "SSH_ASKPASS="+self, "SSH_ASKPASS_REQUIRE=force", promptVariable+"=1"), err

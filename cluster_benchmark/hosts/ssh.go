@@ -133,7 +133,8 @@ func startShell(h *host, script, dir string) (*shell, error) {
 	return s, nil
 }
 
-// plainPath returns a directory in a form that no program takes for an option. Scripts begin in the home directory.
+// plainPath returns a directory in a form that no program takes for an option. Scripts begin in the
+// home directory.
 func plainPath(dir string) string {
 	if dir == "~" || strings.HasPrefix(dir, "~/") {
 		return "." + dir[1:]
@@ -144,7 +145,8 @@ func plainPath(dir string) string {
 	return "./" + dir
 }
 
-// line returns the words of the next line with the marker. It fails if ctx ends, and a failure closes the shell.
+// line returns the words of the next line with the marker. It fails if ctx ends, and a failure
+// closes the shell.
 func (s *shell) line(ctx context.Context) (words []string, err error) {
 	// Goroutine: ends the wait; returns at once.
 	defer context.AfterFunc(ctx, s.kill)()
@@ -165,7 +167,8 @@ func (s *shell) kill() {
 	_ = errors.Join(s.process.Process.Kill(), s.in.Close(), s.outPipe.Close()) // any of them may have ended
 }
 
-// reasonLines is how many of ssh's last lines explain a failure. With a jump host, the cause is not the last.
+// reasonLines is how many of ssh's last lines explain a failure. With a jump host, the cause is not
+// the last.
 const reasonLines = 4
 
 // needsUser matches what ssh says if it can't log in by itself.
@@ -254,7 +257,8 @@ func (c *Cluster) startAgent(ctx context.Context, h *host, suite packed, u *uplo
 	u.size.Store(int64(len(data)))
 	var sender sync.WaitGroup
 	defer sender.Wait()
-	// Goroutine: sends the suite; ends once the host has it or the shell is closed, and is awaited above.
+	// Goroutine: sends the suite; ends once the host has it or the shell is closed, and is awaited
+	// above.
 	sender.Go(func() {
 		fmt.Fprintln(s.in, len(data))
 		_, _ = s.in.Write(data) // the reader says why it has failed

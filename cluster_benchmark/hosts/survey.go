@@ -32,7 +32,8 @@ func (c *Cluster) Survey(ctx context.Context, scenarios []setting.Scenario) erro
 	return c.probe(ctx)
 }
 
-// InMemory returns the names of the hosts whose data directory is on no disk. It needs [Cluster.Survey].
+// InMemory returns the names of the hosts whose data directory is on no disk. It needs
+// [Cluster.Survey].
 func (c *Cluster) InMemory() (names []string) {
 	for _, h := range c.hosts {
 		if h.machine.IsInMemory() {
@@ -58,7 +59,8 @@ func (c *Cluster) probe(ctx context.Context) error {
 	return nil
 }
 
-// roundTrips checks that each host reaches the ports of all, and returns the round trips from the first.
+// roundTrips checks that each host reaches the ports of all, and returns the round trips from the
+// first.
 func (c *Cluster) roundTrips(ctx context.Context) (trips []time.Duration, err error) {
 	for _, to := range c.hosts {
 		trip, err := c.reach(ctx, to)

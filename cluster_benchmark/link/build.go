@@ -32,7 +32,8 @@ func newTool(dir string, env ...string) (*tool, error) {
 	return t, nil
 }
 
-// query runs the go command, without the empty arguments, and returns the JSON values that it prints.
+// query runs the go command, without the empty arguments, and returns the JSON values that it
+// prints.
 func query[T any](t *tool, args ...string) (all []T, err error) {
 	c := exec.Command("go", slices.DeleteFunc(args, func(arg string) bool { return arg == "" })...)
 	c.Dir = t.dir

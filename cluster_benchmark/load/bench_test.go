@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// BenchmarkCompressEvents seals full frames of JSON events on one core, as a leader's loop does. Its
-// MB/s is therefore the most that one group can take with that compression.
+// BenchmarkCompressEvents seals full frames of JSON events on one core, as a leader's loop does.
+// Its MB/s is therefore the most that one group can take with that compression.
 func BenchmarkCompressEvents(b *testing.B) {
 	for _, compression := range []codec.Compression{codec.CompressionS2, codec.CompressionZstd} {
 		for _, payload := range []int{128, 4 << 10} {

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestCallbacks: clients that write from callbacks count like others, also when writes fail or find no room.
+// TestCallbacks: clients that write from callbacks count like others, also when writes fail or find
+// no room.
 func TestCallbacks(t *testing.T) {
 	failing := func(n int) (time.Duration, error) {
 		switch n {

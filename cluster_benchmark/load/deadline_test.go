@@ -128,7 +128,8 @@ func TestRefusedWriteThatIsAppliedFailsTheCheck(t *testing.T) {
 	})
 }
 
-// TestDeadlineCountsFromTheDueTime: a late generator shortens the time that is left, and is reported.
+// TestDeadlineCountsFromTheDueTime: a late generator shortens the time that is left, and is
+// reported.
 func TestDeadlineCountsFromTheDueTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := scripted{newServer(2, 16, nil), refuseAtDeadline}

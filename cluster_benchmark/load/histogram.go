@@ -26,13 +26,15 @@ func Record(h *hdrhistogram.Histogram, nanoseconds, ops int64) {
 	}
 }
 
-// Numbers of intervals of a series: at least, in a short run, and at most, since a chart can't show more points.
+// Numbers of intervals of a series: at least, in a short run, and at most, since a chart can't show
+// more points.
 const (
 	intervalsMin = 20
 	intervalsMax = 3600
 )
 
-// Interval returns the length of the intervals of a measured time: a second or, for a time with less than least of these, a part, but at least 100 ms.
+// Interval returns the length of the intervals of a measured time: a second or, for a time with
+// less than least of these, a part, but at least 100 ms.
 func Interval(duration time.Duration, least int) time.Duration {
 	return max(min(time.Second, duration/time.Duration(least)), 100*time.Millisecond, (duration+intervalsMax-1)/intervalsMax)
 }
@@ -40,15 +42,18 @@ func Interval(duration time.Duration, least int) time.Duration {
 // beyond is the interval of all answers after the measured time.
 const beyond = -1
 
-// openMax is the number of intervals that keep their histogram, the latest ones. In a short run all do.
+// openMax is the number of intervals that keep their histogram, the latest ones. In a short run all
+// do.
 const openMax = intervalsMin
 
-// latencies has the histograms of the writes or of the reads of all clients, which deliver samples a few dozen at a time.
+// latencies has the histograms of the writes or of the reads of all clients, which deliver samples
+// a few dozen at a time.
 type latencies struct {
 	keep     bool          // each interval's histogram
 	answered atomic.Uint64 // writes that clients have told of, more often than they deliver samples
 
-	// mu guards the fields below. There is no single owner: a visit under a lock is cheaper than passing the samples on.
+	// mu guards the fields below. There is no single owner: a visit under a lock is cheaper than
+	// passing the samples on.
 	mu     sync.Mutex
 	total  *hdrhistogram.Histogram // without what open ones hold
 	points []result.Interval       // by interval; only open ones miss their percentiles
@@ -77,7 +82,8 @@ func (l *latencies) takeSpare() *hdrhistogram.Histogram {
 	return h
 }
 
-// add takes samples of one interval. A client delivers those of an interval when it is answered in a later one, which may be late.
+// add takes samples of one interval. A client delivers those of an interval when it is answered in
+// a later one, which may be late.
 func (l *latencies) add(interval int, samples []sample) {
 	if len(samples) == 0 {
 		return
@@ -125,7 +131,8 @@ func (l *latencies) close(interval int) {
 	h.Reset()
 }
 
-// finish returns the histogram of all samples, and the intervals of a measured time, the last of which may be shorter.
+// finish returns the histogram of all samples, and the intervals of a measured time, the last of
+// which may be shorter.
 func (l *latencies) finish(length, duration time.Duration) (*hdrhistogram.Histogram, []result.Interval) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,7 +19,8 @@ import (
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) } // a worker pool of netio's starts with the program and stays
 
-// server answers each put after a time of its choice, on the virtual clock, and applies what it acknowledges.
+// server answers each put after a time of its choice, on the virtual clock, and applies what it
+// acknowledges.
 type server struct {
 	mu      sync.Mutex
 	puts    int // calls so far
@@ -158,8 +159,8 @@ func TestWhatCounts(t *testing.T) {
 	}
 }
 
-// TestAnsweredKeepsUp: who watches the rate sees the puts as they are answered, however many a client keeps in flight,
-// and however rarely it gets an answer.
+// TestAnsweredKeepsUp: who watches the rate sees the puts as they are answered, however many a
+// client keeps in flight, and however rarely it gets an answer.
 func TestAnsweredKeepsUp(t *testing.T) {
 	for _, c := range []struct {
 		cfg  Config
@@ -187,7 +188,8 @@ func TestAnsweredKeepsUp(t *testing.T) {
 	}
 }
 
-// TestStallBeyondTheEndIsSeen: a put that is not answered within the measured time does not count, but shows.
+// TestStallBeyondTheEndIsSeen: a put that is not answered within the measured time does not count,
+// but shows.
 func TestStallBeyondTheEndIsSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(1, 16, func(n int) (time.Duration, error) {

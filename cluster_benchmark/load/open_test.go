@@ -32,7 +32,8 @@ func startOpen(cfg Config, source Source) *Run {
 	return start(cfg, source, func() pause.Timer { return pause.Coarse{} })
 }
 
-// stalls makes a server that takes service for a put and answers nothing from one time after now to another.
+// stalls makes a server that takes service for a put and answers nothing from one time after now to
+// another.
 func stalls(service, from, to time.Duration) func(int) (time.Duration, error) {
 	begun := time.Now()
 	return func(int) (time.Duration, error) {
@@ -50,10 +51,11 @@ func percentile(m Measurement, q float64) time.Duration {
 // near is for what a test of virtual time knows to a put or two.
 func near(got, want, by time.Duration) bool { return got >= want-by && got <= want+by }
 
-// TestStallInAnOpenLoop: a stall of a second in ten shows as theory says. With clients enough, the puts that become due in
-// it are answered at its end: a tenth of all, with latencies from nothing to a second, each as often. With one client
-// that serves twice as fast as puts come, the queue takes another second to go: a fifth of all, again from nothing to a
-// second. A closed loop, which does not put while it waits, has one slow put.
+// TestStallInAnOpenLoop: a stall of a second in ten shows as theory says. With clients enough, the
+// puts that become due in it are answered at its end: a tenth of all, with latencies from nothing
+// to a second, each as often. With one client that serves twice as fast as puts come, the queue
+// takes another second to go: a fifth of all, again from nothing to a second. A closed loop, which
+// does not put while it waits, has one slow put.
 func TestStallInAnOpenLoop(t *testing.T) {
 	for _, c := range []struct {
 		cfg    Config
@@ -101,8 +103,9 @@ func TestStallInAnOpenLoop(t *testing.T) {
 	})
 }
 
-// TestRefusalsInAnOpenLoop: a put that is refused is put again, and its clock goes on from when it was due: a second without
-// a leader shows as a stall of a second. One whose fate is unknown is not put again, and has failed.
+// TestRefusalsInAnOpenLoop: a put that is refused is put again, and its clock goes on from when it
+// was due: a second without a leader shows as a stall of a second. One whose fate is unknown is not
+// put again, and has failed.
 func TestRefusalsInAnOpenLoop(t *testing.T) {
 	t.Parallel()
 	if raceEnabled {
@@ -143,7 +146,8 @@ func TestStallAtTheEndOfAnOpenLoop(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newServer(clients, 16, stalls(ms, 4*time.Second, 6*time.Second))
 			m := s.check(t, startOpen(Config{Clients: clients, Rate: 500, Duration: 5 * time.Second}, s))
-			// Due within the last of five seconds, answered at six and later: 500 puts from one second to two.
+			// Due within the last of five seconds, answered at six and later: 500 puts from one
+			// second to two.
 			if n := m.Latency.TotalCount(); n != 2500-1 || m.Ops > 2000 || m.Ops < 1998 {
 				t.Errorf("%d clients: %d puts measured, %d counted, want 2499 and 2000", clients, n, m.Ops)
 			}
@@ -159,7 +163,8 @@ func TestStallAtTheEndOfAnOpenLoop(t *testing.T) {
 	}
 }
 
-// TestIntervalsArePartsOfTheWhole also where a stall ends in the measured time that began in the warm-up.
+// TestIntervalsArePartsOfTheWhole also where a stall ends in the measured time that began in the
+// warm-up.
 func TestIntervalsArePartsOfTheWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(2000, 16, stalls(ms, time.Second, 3*time.Second))
@@ -184,8 +189,9 @@ func TestIntervalsArePartsOfTheWhole(t *testing.T) {
 	})
 }
 
-// TestOverload: with twice as many puts as can be served, the queue grows all the time. All are issued in the end, and the
-// k-th has waited for k/2. With four times as many the rest is given up, and counts with what it has waited.
+// TestOverload: with twice as many puts as can be served, the queue grows all the time. All are
+// issued in the end, and the k-th has waited for k/2. With four times as many the rest is given up,
+// and counts with what it has waited.
 func TestOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(1, 16, always(ms))
@@ -206,7 +212,8 @@ func TestOverload(t *testing.T) {
 		if e := r.Elapsed(); !near(e, 2*time.Second, 2*ms) {
 			t.Errorf("ended after %v, want as long again as was measured", e)
 		}
-		// Issued: the first half of what was due, with up to 1.5 s. Given up: the second half, after 1 to 1.5 s.
+		// Issued: the first half of what was due, with up to 1.5 s. Given up: the second half,
+		// after 1 to 1.5 s.
 		if n := m.Latency.TotalCount(); n < 3998 || n > 4000 || m.Generator.Unissued < 1997 || m.Generator.Unissued > 2001 || m.Generator.Offered < 3999 {
 			t.Errorf("%d puts measured, %+v, want 4000, half of them unissued", n, *m.Generator)
 		}
@@ -218,8 +225,9 @@ func TestOverload(t *testing.T) {
 	})
 }
 
-// TestQueueOfPoissonArrivals: one client with a constant service time is the queue M/D/1. At half its capacity puts wait
-// for half a service time on average (Pollaczek and Khinchine), where constant arrivals never wait.
+// TestQueueOfPoissonArrivals: one client with a constant service time is the queue M/D/1. At half
+// its capacity puts wait for half a service time on average (Pollaczek and Khinchine), where
+// constant arrivals never wait.
 func TestQueueOfPoissonArrivals(t *testing.T) {
 	t.Parallel()
 	seconds, part := 1000, 30
@@ -267,7 +275,8 @@ func TestArrivals(t *testing.T) {
 			t.Errorf("%s: gaps of %.4f ± %.4f ms, %.4f of them longer than 1 ms, want 1 ± %v and %.4f", kind, mean, deviation, long/n, wantDeviation, wantLong)
 		}
 	}
-	// Rounding never adds up: after a day of three puts a second the last is due within a microsecond of where it should be.
+	// Rounding never adds up: after a day of three puts a second the last is due within a
+	// microsecond of where it should be.
 	a := &arrivals{gap: 1e9 / 3.0, n: 3*86_400 - 1}
 	if got := a.next(); math.Abs(float64(got)-86_400e9) > 1000 {
 		t.Errorf("the last put of a day is due at %d ns", got)
@@ -280,7 +289,8 @@ type oversleeper struct{ by func() time.Duration }
 func (o oversleeper) Pause(d time.Duration) { pause.Coarse{}.Pause(d + o.by()) }
 func (oversleeper) Close()                  {}
 
-// TestLateGenerator: what a client sleeps too long is in the latency and is told; what it did not issue in time is owed.
+// TestLateGenerator: what a client sleeps too long is in the latency and is told; what it did not
+// issue in time is owed.
 func TestLateGenerator(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector does not stand so many timers")
@@ -350,8 +360,8 @@ type sourceFunc func() (Proposer, error)
 
 func (f sourceFunc) Proposer() (Proposer, error) { return f() }
 
-// TestEndOfAnOpenLoop: it ends when it is stopped, when the target is gone, and with clients that never come back once
-// these are answered.
+// TestEndOfAnOpenLoop: it ends when it is stopped, when the target is gone, and with clients that
+// never come back once these are answered.
 func TestEndOfAnOpenLoop(t *testing.T) {
 	for _, c := range []struct{ after, measured time.Duration }{
 		{500 * ms, 0}, {3 * time.Second, 2 * time.Second}, {time.Minute, 10 * time.Second},
@@ -432,7 +442,8 @@ func TestOpenLoopOnTheRealClock(t *testing.T) {
 	}
 }
 
-// TestOutageBeyondTheEnd: all clients leave after an error. The writes behind them have waited all the same.
+// TestOutageBeyondTheEnd: all clients leave after an error. The writes behind them have waited all
+// the same.
 func TestOutageBeyondTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()

@@ -20,8 +20,8 @@ type Reader interface {
 // ReadSource is a [Source] for reads, too.
 type ReadSource interface {
 	Source
-	// Reader returns the current reader for a client, whose number is counted within its group. Clients ask for it at the start and after
-	// each failed read.
+	// Reader returns the current reader for a client, whose number is counted within its group.
+	// Clients ask for it at the start and after each failed read.
 	Reader(client int) (Reader, error)
 }
 
@@ -83,8 +83,8 @@ func (c *client) openReads() {
 // readAgain is again for reads.
 func (c *client) readAgain() bool { return c.pause() && c.findReader() }
 
-// read makes one read and returns the time of its answer, or false if it failed. It must see every write that was acknowledged to
-// any client of the group before.
+// read makes one read and returns the time of its answer, or false if it failed. It must see every
+// write that was acknowledged to any client of the group before.
 func (c *client) read(issued int64) (int64, bool) {
 	r := c.reads
 	least := c.group.acknowledged.Load()

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// library is a server that is read, too: each read takes 2 ms and sees the state at its end, less as many entries as it
-// lags behind.
+// library is a server that is read, too: each read takes 2 ms and sees the state at its end, less
+// as many entries as it lags behind.
 type library struct {
 	*server
 	lag   codec.Index
@@ -52,7 +52,8 @@ func TestReadsBesidePuts(t *testing.T) {
 		<-r.Over()
 		m := l.check(t, r)
 		reads := m.Reads
-		// On average 3 reads of 2 ms and a put of 10 ms: 250 puts and 750 reads a second of all four.
+		// On average 3 reads of 2 ms and a put of 10 ms: 250 puts and 750 reads a second of all
+		// four.
 		if m.Ops < 2300 || m.Ops > 2700 || reads.Ops < 7000 || reads.Ops > 8000 || m.Errors+reads.Errors+reads.Stale > 0 || l.asked.Load() != 4 {
 			t.Errorf("%d puts, %+v", m.Ops, reads)
 		}
@@ -65,7 +66,8 @@ func TestReadsBesidePuts(t *testing.T) {
 	})
 }
 
-// TestReadsAtARate: reads come on top of the writes, and their latency counts from when they were due.
+// TestReadsAtARate: reads come on top of the writes, and their latency counts from when they were
+// due.
 func TestReadsAtARate(t *testing.T) {
 	for name, c := range map[string]struct {
 		rate          float64
@@ -99,7 +101,8 @@ func TestReadsAtARate(t *testing.T) {
 	}
 }
 
-// TestStaleReads: a read that misses what any client was answered before it began is counted, and the first one told.
+// TestStaleReads: a read that misses what any client was answered before it began is counted, and
+// the first one told.
 func TestStaleReads(t *testing.T) {
 	for lag, stale := range map[codec.Index]bool{0: false, 1: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -124,7 +127,8 @@ func TestReadsOfOtherClientsCount(t *testing.T) {
 	}
 }
 
-// TestReadsThatFail: the client asks again where to read, and goes on; it ends when nobody is there any more.
+// TestReadsThatFail: the client asks again where to read, and goes on; it ends when nobody is there
+// any more.
 func TestReadsThatFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &library{server: newServer(1, 16, always(10*time.Millisecond))}

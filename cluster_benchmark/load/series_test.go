@@ -28,7 +28,8 @@ func TestInterval(t *testing.T) {
 	}
 }
 
-// checkSeries compares a series with what each of its intervals should say, by index; all others should say the usual.
+// checkSeries compares a series with what each of its intervals should say, by index; all others
+// should say the usual.
 func checkSeries(t *testing.T, m Measurement, interval time.Duration, usual result.Interval, special map[int]result.Interval) {
 	t.Helper()
 	sum := uint64(0)
@@ -51,7 +52,8 @@ func checkSeries(t *testing.T, m Measurement, interval time.Duration, usual resu
 	}
 }
 
-// TestSeriesShowsWhen: a stall of the whole target stands in the intervals without an answer, and in the one that ends it.
+// TestSeriesShowsWhen: a stall of the whole target stands in the intervals without an answer, and
+// in the one that ends it.
 func TestSeriesShowsWhen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ms, clients = time.Millisecond, 50
@@ -91,8 +93,9 @@ func TestSeriesOfGivenIntervals(t *testing.T) {
 	})
 }
 
-// TestSeriesOfALateClient: what a client kept while it waited belongs to the interval of its answers, also when others have gone on.
-// After more than 20 intervals it still counts, but not in the percentiles.
+// TestSeriesOfALateClient: what a client kept while it waited belongs to the interval of its
+// answers, also when others have gone on. After more than 20 intervals it still counts, but not in
+// the percentiles.
 func TestSeriesOfALateClient(t *testing.T) {
 	const ms = int64(time.Millisecond)
 	for _, c := range []struct {

@@ -42,8 +42,8 @@ func (m *Measurement) Share() Share {
 	return s
 }
 
-// Add adds the share of other clients, which ran at the same time. Percentiles can't be added up, so
-// both runs need [Config].Intervals.
+// Add adds the share of other clients, which ran at the same time. Percentiles can't be added up,
+// so both runs need [Config].Intervals.
 func (m *Measurement) Add(s Share) {
 	m.Ops += s.Ops
 	m.Errors += s.Errors

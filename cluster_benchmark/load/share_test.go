@@ -32,8 +32,8 @@ func (n slowNode) Propose(ctx context.Context, _ []byte) (pipeline.Result, error
 	}
 }
 
-// TestSharesAddUpToTheWhole runs the clients of three nodes together, and then node by node. Those of
-// node 3 always miss their deadline.
+// TestSharesAddUpToTheWhole runs the clients of three nodes together, and then node by node. Those
+// of node 3 always miss their deadline.
 func TestSharesAddUpToTheWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		measure := func(only int) Measurement {

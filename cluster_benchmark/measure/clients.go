@@ -46,7 +46,8 @@ func (j *Job) startClients(ctx context.Context, s setting.Scenario, t target.Tar
 	return begun, nil
 }
 
-// stopOtherClients ends the clients in the processes of other nodes, and returns their measurements.
+// stopOtherClients ends the clients in the processes of other nodes, and returns their
+// measurements.
 func (j *Job) stopOtherClients(ctx context.Context, t target.Target) ([]load.Share, error) {
 	if !j.Scenario.ClientsApart() {
 		return nil, nil

@@ -34,9 +34,9 @@ const (
 	endTime   = 150 * time.Second // to end when it was interrupted; then it is killed
 )
 
-// Measure runs the program with a request. say is told each line of its progress. Errors: [ErrUnsupported], or why there
-// is no result. When ctx ends the program is interrupted: what it measured until then is returned, and when that is
-// nothing neither a result nor an error.
+// Measure runs the program with a request. say is told each line of its progress. Errors:
+// [ErrUnsupported], or why there is no result. When ctx ends the program is interrupted: what it
+// measured until then is returned, and when that is nothing neither a result nor an error.
 func (c Command) Measure(ctx context.Context, q Request, say func(string)) (*result.Result, error) {
 	return c.measure(ctx, q, say, extraTime, endTime)
 }
@@ -117,7 +117,8 @@ func isPanic(line string) bool {
 	return strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")
 }
 
-// listen tells the progress of a process, and returns the line that says most about why it ended: that of a panic, or the last one.
+// listen tells the progress of a process, and returns the line that says most about why it ended:
+// that of a panic, or the last one.
 func listen(stderr io.Reader, say func(string)) (last string) {
 	lines := bufio.NewScanner(stderr)
 	for lines.Scan() {

@@ -13,7 +13,8 @@ const (
 	tripsMax = 50 * time.Millisecond
 )
 
-// roundTrip returns the median time, in microseconds, in which two threads wake each other; 0 with one core, where they would take turns.
+// roundTrip returns the median time, in microseconds, in which two threads wake each other; 0 with
+// one core, where they would take turns.
 func roundTrip() float64 {
 	if runtime.GOMAXPROCS(0) < 2 || runtime.NumCPU() < 2 {
 		return 0

@@ -15,15 +15,16 @@ const (
 	exitInterrupted = 130 // 128 + SIGINT, as shells say it; SIGTERM is taken the same way
 )
 
-// ErrUnsupported is [target.ErrUnsupported], for a [Target]'s Open. [Command.Measure] returns it; a comparison leaves the target out
-// and says why.
+// ErrUnsupported is [target.ErrUnsupported], for a [Target]'s Open. [Command.Measure] returns it; a
+// comparison leaves the target out and says why.
 var ErrUnsupported = target.ErrUnsupported
 
-// errInterrupted is returned by [Peer.Serve] if its context ended a measurement before there was a result.
+// errInterrupted is returned by [Peer.Serve] if its context ended a measurement before there was a
+// result.
 var errInterrupted = errors.New("interrupted")
 
-// refusal is [ErrUnsupported] in other words: those of a process that refused a request. [Peer.Serve] returns it before it measures, and
-// [Command.Measure] for that process.
+// refusal is [ErrUnsupported] in other words: those of a process that refused a request.
+// [Peer.Serve] returns it before it measures, and [Command.Measure] for that process.
 type refusal struct{ why string }
 
 func (e *refusal) Error() string { return e.why }

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
-// play starts the event of the scenario, if any, and returns what ends it: once the target is restored, the result has what happened. An event
-// that had not happened is no fault in an interrupted run.
+// play starts the event of the scenario, if any, and returns what ends it: once the target is
+// restored, the result has what happened. An event that had not happened is no fault in an
+// interrupted run.
 func (j *Job) play(t target.Target) (end func(*result.Result)) {
 	if j.Scenario.Event == "" {
 		return func(*result.Result) {}
@@ -41,7 +42,8 @@ func (j *Job) play(t target.Target) (end func(*result.Result)) {
 	}
 }
 
-// eventIntervals is the least number of intervals with an event, so that most lie wholly before, during or after it.
+// eventIntervals is the least number of intervals with an event, so that most lie wholly before,
+// during or after it.
 const eventIntervals = 100
 
 // interval returns the length of the intervals of the series, 0 for the default.

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
-// eventTarget tells of an event that it began in the measured time, and ends it half a second after that is over.
+// eventTarget tells of an event that it began in the measured time, and ends it half a second after
+// that is over.
 type eventTarget struct {
 	*fakeTarget
 	failure error
@@ -35,8 +36,8 @@ func eventJob(t target.Target, f *fakeTarget) *Job {
 	return j
 }
 
-// TestEvent: it begins with the measured time, is ended when that is over, and waited for before anything is closed. One that
-// did not happen makes the figures useless.
+// TestEvent: it begins with the measured time, is ended when that is over, and waited for before
+// anything is closed. One that did not happen makes the figures useless.
 func TestEvent(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("nobody leads")} {
 		synctest.Test(t, func(t *testing.T) {
@@ -59,7 +60,8 @@ func TestEvent(t *testing.T) {
 	}
 }
 
-// TestEventOfAnInterruptedRun: that something had no time to happen is no fault then, any other failure is.
+// TestEventOfAnInterruptedRun: that something had no time to happen is no fault then, any other
+// failure is.
 func TestEventOfAnInterruptedRun(t *testing.T) {
 	for _, failure := range []error{fmt.Errorf("nothing: %w", target.ErrOver), errors.New("nobody leads")} {
 		synctest.Test(t, func(t *testing.T) {
@@ -77,7 +79,8 @@ func TestEventOfAnInterruptedRun(t *testing.T) {
 	}
 }
 
-// TestIntervalsBesideAnEvent are so short that some lie before, in and after it, and no longer than others are.
+// TestIntervalsBesideAnEvent are so short that some lie before, in and after it, and no longer than
+// others are.
 func TestIntervalsBesideAnEvent(t *testing.T) {
 	for _, c := range []struct {
 		event          string

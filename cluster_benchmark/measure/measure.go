@@ -58,8 +58,9 @@ func (j *Job) read(t target.Target) reading {
 	return now
 }
 
-// cpuByRole returns the processor time between two readings of the leader's process, and the mean of the followers'.
-// Both are 0 unless the same processes had the same roles at both readings, and one of them led all groups.
+// cpuByRole returns the processor time between two readings of the leader's process, and the mean
+// of the followers'. Both are 0 unless the same processes had the same roles at both readings, and
+// one of them led all groups.
 func cpuByRole(before, after []target.NodeTime) (leader, follower float64) {
 	same := func(a, b target.NodeTime) bool { return a.Process == b.Process && a.Leads == b.Leads }
 	if !slices.EqualFunc(before, after, same) || !slices.ContainsFunc(after, func(n target.NodeTime) bool { return n.Leads }) {
@@ -106,8 +107,8 @@ type Job struct {
 	Settled func(target.Target)
 }
 
-// Run measures. It returns an error if the target could not be opened or driven. If ctx ends, it returns the result until then; without
-// any, both result and error are nil.
+// Run measures. It returns an error if the target could not be opened or driven. If ctx ends, it
+// returns the result until then; without any, both result and error are nil.
 func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	if ctx.Err() != nil {
 		return nil, nil
@@ -166,7 +167,8 @@ func (j *Job) Run(ctx context.Context) (*result.Result, error) {
 	return one, readErr
 }
 
-// burstHere returns the length of the bursts of computing in this process: 0 if it has only remote clients.
+// burstHere returns the length of the bursts of computing in this process: 0 if it has only remote
+// clients.
 func burstHere(s setting.Scenario) time.Duration {
 	if s.Apart() && !s.Embedded && !setting.IsCeiling(s.Target) {
 		return 0
@@ -198,7 +200,8 @@ func (j *Job) place(one *result.Result, nodes []result.Node) {
 	}
 }
 
-// supports returns an error that wraps [target.ErrUnsupported] if the target lacks the reads, events, groups, followers or state machines of the scenario.
+// supports returns an error that wraps [target.ErrUnsupported] if the target lacks the reads,
+// events, groups, followers or state machines of the scenario.
 func supports(t target.Target, s setting.Scenario) error {
 	if _, ok := t.(load.GroupSource); s.Groups > 1 && !ok {
 		return fmt.Errorf("%d groups: %w", s.Groups, target.ErrUnsupported)
@@ -265,7 +268,8 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	if counted.Frames > 0 {
 		one.EntriesPerFrame = float64(counted.Entries) / float64(counted.Frames)
 	}
-	// Entries come from the same readings as the bytes. Answered writes would be off by those in flight.
+	// Entries come from the same readings as the bytes. Answered writes would be off by those in
+	// flight.
 	if entries := float64(counted.Entries); entries > 0 {
 		one.DiskPerPut, one.WirePerPut = float64(counted.WALBytes)/entries, float64(counted.WireBytes)/entries
 	}
@@ -277,7 +281,8 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	return errors.Join(err, profiled)
 }
 
-// startProfiles starts those of this process and of the nodes in other processes, and returns what completes the files and names them in the result.
+// startProfiles starts those of this process and of the nodes in other processes, and returns what
+// completes the files and names them in the result.
 func (j *Job) startProfiles(t target.Target) (stop func(*result.Result) error, err error) {
 	stopHere, err := j.Profiles.Start()
 	nodes, others := t.(target.Profiled)
@@ -323,8 +328,9 @@ func (j *Job) settle(ctx context.Context, t target.Target) error {
 	})
 }
 
-// finish waits until everything outstanding is answered and applied, then closes and checks the target. If a part of that fails, it
-// returns false, and the failure is in the safety verdict, or for a ceiling in the error.
+// finish waits until everything outstanding is answered and applied, then closes and checks the
+// target. If a part of that fails, it returns false, and the failure is in the safety verdict, or
+// for a ceiling in the error.
 func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (finished bool, err error) {
 	draining, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()

@@ -21,7 +21,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// fakeTarget answers each put after a time, on the virtual clock of a test, or fails it when it is closed before.
+// fakeTarget answers each put after a time, on the virtual clock of a test, or fails it when it is
+// closed before.
 type fakeTarget struct {
 	takes   time.Duration
 	started time.Time
@@ -109,8 +110,8 @@ func TestMeasured(t *testing.T) {
 	})
 }
 
-// TestGOMAXPROCS is that of the scenario while it is measured, and the process's own again after it. That includes the
-// clients' process where nodes have their own.
+// TestGOMAXPROCS is that of the scenario while it is measured, and the process's own again after
+// it. That includes the clients' process where nodes have their own.
 func TestGOMAXPROCS(t *testing.T) {
 	own := runtime.GOMAXPROCS(0)
 	for _, processes := range []bool{false, true} {
@@ -126,7 +127,8 @@ func TestGOMAXPROCS(t *testing.T) {
 	}
 }
 
-// stagedTarget has a write from the warm-up until it is reset, and one that took as long as the run.
+// stagedTarget has a write from the warm-up until it is reset, and one that took as long as the
+// run.
 type stagedTarget struct {
 	*fakeTarget
 	resetAt time.Duration
@@ -168,7 +170,8 @@ func TestStagesAreOfTheMeasuredTime(t *testing.T) {
 	})
 }
 
-// TestIntervals: who asks gets the histogram of each interval, and together they hold what was answered in time.
+// TestIntervals: who asks gets the histogram of each interval, and together they hold what was
+// answered in time.
 func TestIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := job(newFakeTarget(10 * time.Millisecond))
@@ -258,7 +261,8 @@ func TestNoPutInTheMeasuredTime(t *testing.T) {
 	})
 }
 
-// TestStuckIsNotLost: a target that answers nothing has not finished; nothing is lost, and nothing is proven.
+// TestStuckIsNotLost: a target that answers nothing has not finished; nothing is lost, and nothing
+// is proven.
 func TestStuckIsNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, err := job(newFakeTarget(time.Hour)).Run(t.Context())
@@ -317,7 +321,8 @@ func TestNotSettledIsNotLost(t *testing.T) {
 	})
 }
 
-// TestGeneratorBehind: a generator that fell behind makes the figures useless, unless they are for another reason.
+// TestGeneratorBehind: a generator that fell behind makes the figures useless, unless they are for
+// another reason.
 func TestGeneratorBehind(t *testing.T) {
 	one := &result.Result{Ops: 1, Generator: &result.Generator{Offered: 10_000, Short: 101}}
 	if why := useless(one); why != "" {

@@ -67,7 +67,8 @@ func (q *queueTarget) Close() error {
 	return nil
 }
 
-// overload measures a queue in front of a capacity of 100 writes a second, for 20 s after a warm-up of 2 s.
+// overload measures a queue in front of a capacity of 100 writes a second, for 20 s after a warm-up
+// of 2 s.
 func overload(t *testing.T, length int, rate float64, attempts int, event string) (one *result.Result) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

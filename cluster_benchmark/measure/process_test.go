@@ -26,7 +26,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// fakeArgument makes the test's own binary the program around a library: what follows is how it behaves.
+// fakeArgument makes the test's own binary the program around a library: what follows is how it
+// behaves.
 const fakeArgument = "fake-peer"
 
 func TestMain(m *testing.M) {
@@ -104,8 +105,8 @@ func request(t *testing.T) Request {
 	}
 }
 
-// idleMax bounds how often in a row a busy machine may leave a target, or who looks at it, no turn in the measured time. Then nothing was
-// measured, and another try is made.
+// idleMax bounds how often in a row a busy machine may leave a target, or who looks at it, no turn
+// in the measured time. Then nothing was measured, and another try is made.
 const idleMax = 20
 
 // TestMeasure: a program's answer has all that a result has, and its progress is told on the way.
@@ -183,7 +184,8 @@ func TestMeasureFails(t *testing.T) {
 	}
 }
 
-// TestStuckProgram: one that does not end in time is interrupted, and killed when it does not heed that.
+// TestStuckProgram: one that does not end in time is interrupted, and killed when it does not heed
+// that.
 func TestStuckProgram(t *testing.T) {
 	t.Parallel()
 	q := request(t)
@@ -193,7 +195,8 @@ func TestStuckProgram(t *testing.T) {
 	}
 }
 
-// TestInterruptedProgram: it ends early with what it measured, and with nothing when there was nothing.
+// TestInterruptedProgram: it ends early with what it measured, and with nothing when there was
+// nothing.
 func TestInterruptedProgram(t *testing.T) {
 	t.Parallel()
 	for _, during := range []string{"warm-up", "measure"} {

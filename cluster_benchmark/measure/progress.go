@@ -22,7 +22,8 @@ const linePrefix = "> "
 
 const redraw = 200 * time.Millisecond
 
-// Say shows a text until the next one. It is cut before the last column of the terminal, because a wrapped line can't be erased.
+// Say shows a text until the next one. It is cut before the last column of the terminal, because a
+// wrapped line can't be erased.
 func (p *Progress) Say(text string) {
 	switch {
 	case p.w == nil:
@@ -37,7 +38,8 @@ func (p *Progress) Say(text string) {
 // Clear erases the line.
 func (p *Progress) Clear() { p.Say("") }
 
-// watch shows a load until the channel is closed, with its rate since the call. It lasts from one time of the load to another.
+// watch shows a load until the channel is closed, with its rate since the call. It lasts from one
+// time of the load to another.
 func (p *Progress) watch(label string, l interface {
 	Elapsed() time.Duration
 	Answered() uint64

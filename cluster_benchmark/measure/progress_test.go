@@ -14,7 +14,8 @@ type steady struct{ begun time.Time }
 func (l *steady) Elapsed() time.Duration { return time.Since(l.begun) }
 func (l *steady) Answered() uint64       { return uint64(time.Since(l.begun).Milliseconds()) }
 
-// TestProgress: the line tells how far a load is and its rate, and stays within the terminal. A program gets whole lines, each marked.
+// TestProgress: the line tells how far a load is and its rate, and stays within the terminal. A
+// program gets whole lines, each marked.
 func TestProgress(t *testing.T) {
 	const line = "millrace  measure 0.2 of 10.0 s  1,000 put/s"
 	for _, c := range []struct {

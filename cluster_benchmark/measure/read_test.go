@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// readTarget answers reads at once, behind by some entries, and forgets how to put when it is never read.
+// readTarget answers reads at once, behind by some entries, and forgets how to put when it is never
+// read.
 type readTarget struct {
 	*fakeTarget
 	lag codec.Index

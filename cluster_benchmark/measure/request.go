@@ -24,13 +24,16 @@ type Request struct {
 	Duration float64          `json:"duration_s"`
 	Dir      string           `json:"dir"`  // an empty directory that the target may use; who asks removes it
 	GOGC     int              `json:"gogc"` // is set for the process that measures, and stays
-	// Links has the addresses of the nodes if there is a delay or a process per node; see [target.Site].
+	// Links has the addresses of the nodes if there is a delay or a process per node; see
+	// [target.Site].
 	Links []target.Link `json:"links,omitempty"`
-	// AwakeProcess is the pid of the process that keeps the cores awake, 0 for none. Its processor time is no disturbance.
+	// AwakeProcess is the pid of the process that keeps the cores awake, 0 for none. Its processor
+	// time is no disturbance.
 	AwakeProcess int `json:"awake_process,omitempty"`
 	// Intervals asks for a histogram of each interval of the series.
 	Intervals bool `json:"interval_histograms,omitempty"`
-	// Profiles are the new files for a CPU profile and an execution trace of the measured time, in Go's formats.
+	// Profiles are the new files for a CPU profile and an execution trace of the measured time, in
+	// Go's formats.
 	Profiles profile.Files `json:"profiles,omitzero"`
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Client calls one of a node's Raft groups. Its methods may be called concurrently, see [Conn]. The errors of all calls are those of
-// [Conn.Call]; [engine.FateOf] returns the outcome of each.
+// Client calls one of a node's Raft groups. Its methods may be called concurrently, see [Conn]. The
+// errors of all calls are those of [Conn.Call]; [engine.FateOf] returns the outcome of each.
 type Client struct {
 	*Conn
 	group engine.GroupID
@@ -59,7 +59,8 @@ func ask[N ~uint32 | ~uint64](ctx context.Context, c *Client, k Kind, r request)
 	return N(v), nil
 }
 
-// Append appends to the list, by [WriteOnLeader] or [WriteForwarded], and returns the value's position, from 1.
+// Append appends to the list, by [WriteOnLeader] or [WriteForwarded], and returns the value's
+// position, from 1.
 func (c *Client) Append(ctx context.Context, way Way, value uint64) (place uint32, err error) {
 	return ask[uint32](ctx, c, kindAppend, request{fields: fields{Way: way, Value: value}})
 }
@@ -69,7 +70,8 @@ func (c *Client) Length(ctx context.Context, way Way) (uint32, error) {
 	return ask[uint32](ctx, c, kindRead, request{fields: fields{Way: way}})
 }
 
-// State returns the list and the index of the last append. Nodes with the same index must have the same list.
+// State returns the list and the index of the last append. Nodes with the same index must have the
+// same list.
 func (c *Client) State(ctx context.Context) (list []uint64, applied uint64, err error) {
 	body, err := c.call(ctx, kindState, request{})
 	if err != nil {
@@ -122,13 +124,15 @@ func (c *Client) Settle(ctx context.Context, applied engine.Index) error {
 	return err
 }
 
-// Initialize forms a cluster of nodes with their ids and peer addresses. See [engine.Raft.Initialize].
+// Initialize forms a cluster of nodes with their ids and peer addresses. See
+// [engine.Raft.Initialize].
 func (c *Client) Initialize(ctx context.Context, nodes ...engine.Node) error {
 	_, err := c.call(ctx, KindInitialize, request{nodes: engine.NewMembership(nodes...)})
 	return err
 }
 
-// Transfer makes the leader transfer its leadership to a node, or to the best one if that is 0. See [engine.Raft.TransferLeadership].
+// Transfer makes the leader transfer its leadership to a node, or to the best one if that is 0. See
+// [engine.Raft.TransferLeadership].
 func (c *Client) Transfer(ctx context.Context, to engine.NodeID) error {
 	_, err := c.call(ctx, kindTransfer, request{fields: fields{Node: uint64(to)}})
 	return err
@@ -146,14 +150,15 @@ func (c *Client) Remove(ctx context.Context, node engine.NodeID) error {
 	return err
 }
 
-// Spread makes the node transfer leaderships to nodes that lead fewer groups. See [engine.Host.SpreadLeaders].
+// Spread makes the node transfer leaderships to nodes that lead fewer groups. See
+// [engine.Host.SpreadLeaders].
 func (c *Client) Spread(ctx context.Context) error {
 	_, err := c.call(ctx, kindSpread, request{})
 	return err
 }
 
-// Leave makes the node delete its member of the group, which must have been removed from the membership, and open a new one with an empty
-// log. See [engine.Host.Remove].
+// Leave makes the node delete its member of the group, which must have been removed from the
+// membership, and open a new one with an empty log. See [engine.Host.Remove].
 func (c *Client) Leave(ctx context.Context) error {
 	_, err := c.call(ctx, kindLeave, request{})
 	return err
@@ -164,8 +169,8 @@ func (c *Client) Snapshot(ctx context.Context) (engine.Index, error) {
 	return ask[engine.Index](ctx, c, kindSnapshot, request{})
 }
 
-// Export makes the node write its state to a directory on its machine, which must be empty or missing, and returns the index of the
-// last entry. See [engine.Raft.Export].
+// Export makes the node write its state to a directory on its machine, which must be empty or
+// missing, and returns the index of the last entry. See [engine.Raft.Export].
 func (c *Client) Export(ctx context.Context, dir string) (engine.Index, error) {
 	return ask[engine.Index](ctx, c, kindExport, request{dir: dir})
 }
@@ -186,9 +191,10 @@ func (c *Client) OpenSession(ctx context.Context) (*Session, error) {
 	return &Session{newest: fields{Way: WriteInSession, Session: id}}, nil
 }
 
-// Append appends to the list, and returns the value's position, from 1. After an error with an unknown outcome, call Retry to learn it. If
-// another append is started instead, the outcome stays unknown, and the old one has no effect once the new one is answered. An error that wraps
-// an [engine.SessionExpiredError] ends the session, and unknown outcomes stay unknown.
+// Append appends to the list, and returns the value's position, from 1. After an error with an
+// unknown outcome, call Retry to learn it. If another append is started instead, the outcome stays
+// unknown, and the old one has no effect once the new one is answered. An error that wraps an
+// [engine.SessionExpiredError] ends the session, and unknown outcomes stay unknown.
 func (s *Session) Append(ctx context.Context, through *Client, value uint64) (place uint32, err error) {
 	s.newest.Serial++
 	s.newest.Value, s.unknown = value, false

@@ -126,7 +126,8 @@ func (c *cluster) leader() (leader, follower *running) {
 	return c.nodes[id], c.nodes[id%3+1]
 }
 
-// awaitEqualStates waits until all nodes have applied what the leader has in its log, and compares their states.
+// awaitEqualStates waits until all nodes have applied what the leader has in its log, and compares
+// their states.
 func (c *cluster) awaitEqualStates() *state {
 	c.t.Helper()
 	leader, _ := c.leader()

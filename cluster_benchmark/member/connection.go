@@ -16,8 +16,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Conn is a connection to a node's process. Its methods may be called concurrently, and calls don't wait for each other. It does not
-// reconnect: after a [ConnectionError], or once it is not open, dial again.
+// Conn is a connection to a node's process. Its methods may be called concurrently, and calls don't
+// wait for each other. It does not reconnect: after a [ConnectionError], or once it is not open,
+// dial again.
 type Conn struct {
 	address string
 	link    link
@@ -25,7 +26,8 @@ type Conn struct {
 	done    chan struct{}
 	heard   atomic.Uint64
 
-	// mu guards the fields below. There is no single owner: callers come and go while answers arrive.
+	// mu guards the fields below. There is no single owner: callers come and go while answers
+	// arrive.
 	mu    sync.Mutex
 	last  uint64 // number of the newest call
 	calls map[uint64]func(Message, error)
@@ -34,14 +36,15 @@ type Conn struct {
 // Options are for [Dial]. The zero value is a plain connection.
 type Options struct {
 	Secure *tls.Config // for TLS
-	// Fill, if not nil, is called before each write, and whenever Ready has a value. It may [Conn.Send] more.
+	// Fill, if not nil, is called before each write, and whenever Ready has a value. It may
+	// [Conn.Send] more.
 	Fill  func()
 	Ready chan struct{} // with capacity 1
 	Ended func()        // called once the connection has ended and all calls are answered; nil for nothing
 }
 
-// Dial connects to a node's port for clients, once, and waits for the node's answer until ctx ends. The client is one of
-// group 1. Errors: a [ConnectionError].
+// Dial connects to a node's port for clients, once, and waits for the node's answer until ctx ends.
+// The client is one of group 1. Errors: a [ConnectionError].
 func Dial(ctx context.Context, address string, o Options) (*Client, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -171,8 +174,9 @@ func (c *Conn) Send(k Kind, body []byte, answer func(Message, error)) (number ui
 	return number, nil
 }
 
-// Call sends a request and returns the result. changes is true for requests that change something, whose outcome is unknown without an
-// answer. Errors: an [Error] from the node; a [ConnectionError]; the context's.
+// Call sends a request and returns the result. changes is true for requests that change something,
+// whose outcome is unknown without an answer. Errors: an [Error] from the node; a
+// [ConnectionError]; the context's.
 func (c *Conn) Call(ctx context.Context, k Kind, body []byte, changes bool) ([]byte, error) {
 	if ctx.Err() != nil {
 		return nil, pipeline.EndedWaiting(ctx, "a call to begin")

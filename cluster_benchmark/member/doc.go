@@ -19,12 +19,14 @@
 //
 // # Protocol
 //
-// Each end of a connection begins with a byte, its version. Messages follow: size (4 bytes) of everything that follows, number of the
-// call (8), which its answer repeats, kind (1), body; all little endian. A server takes the requests of a client in turn, and answers in any order. A long
+// Each end of a connection begins with a byte, its version. Messages follow: size (4 bytes) of
+// everything that follows, number of the call (8), which its answer repeats, kind (1), body; all
+// little endian. A server takes the requests of a client in turn, and answers in any order. A long
 // answer comes in pieces.
 //
-//   - [engine.ClassOf] and [engine.FateOf] say the same about the error of a call as about the node's own error. A write without an answer has an
-//     unknown outcome. An [Error] names the leader if the node knows it.
+//   - [engine.ClassOf] and [engine.FateOf] say the same about the error of a call as about the
+//     node's own error. A write without an answer has an unknown outcome. An [Error] names the
+//     leader if the node knows it.
 //   - Everything that waits while a connection is busy is written at once.
 //   - A server answers every request that it has taken before Close returns.
 //   - A client that breaks the protocol loses its connection, and no other client does.
@@ -37,6 +39,6 @@
 //
 // # Reading order
 //
-// config.go; node.go; plant.go, the planted bugs; machine.go; request.go; client.go; leader.go; the protocol: message.go, link.go, connection.go,
-// server.go, errors.go.
+// config.go; node.go; plant.go, the planted bugs; machine.go; request.go; client.go; leader.go; the
+// protocol: message.go, link.go, connection.go, server.go, errors.go.
 package member

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
-// Error is a node's error. [engine.ClassOf] and [engine.FateOf] return the same for it as for the original. It wraps an error of the
-// same class, not always the same one.
+// Error is a node's error. [engine.ClassOf] and [engine.FateOf] return the same for it as for the
+// original. It wraps an error of the same class, not always the same one.
 type Error struct {
 	Address string
 	Leader  codec.NodeID // as far as the node knows it, 0 for none
@@ -55,7 +55,8 @@ func wireErrorIndex(err error) int {
 // textBytesMax bounds an error message.
 const textBytesMax = 1000
 
-// appendFailure appends the body of a [Failed]: the index of the equivalent error (1 byte), the leader's id (8), the message.
+// appendFailure appends the body of a [Failed]: the index of the equivalent error (1 byte), the
+// leader's id (8), the message.
 func appendFailure(dst []byte, err error, leader codec.NodeID) []byte {
 	dst = binary.LittleEndian.AppendUint64(append(dst, byte(wireErrorIndex(err))), uint64(leader))
 	text := err.Error()
@@ -74,8 +75,9 @@ func readFailure(address string, body []byte) error {
 	return e
 }
 
-// ConnectionError says that there is no connection to a node. The call that returns it had no effect; one with an unknown outcome
-// returns it in an [engine.UnknownError]. Dial again, or ask another node.
+// ConnectionError says that there is no connection to a node. The call that returns it had no
+// effect; one with an unknown outcome returns it in an [engine.UnknownError]. Dial again, or ask
+// another node.
 type ConnectionError struct {
 	Address string
 	Cause   error

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// AtOnce runs a function for each of several nodes concurrently, and returns the errors in their order.
+// AtOnce runs a function for each of several nodes concurrently, and returns the errors in their
+// order.
 func AtOnce[T any](all []T, do func(i int, one T) error) []error {
 	errs := make([]error, len(all))
 	var running sync.WaitGroup

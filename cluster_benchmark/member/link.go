@@ -16,7 +16,8 @@ type link struct {
 	ready chan struct{} // signals that messages may be waiting
 	fill  func()        // adds messages before each write; nil for none
 
-	// mu guards the fields below. There is no single owner: any goroutine sends, and another one writes.
+	// mu guards the fields below. There is no single owner: any goroutine sends, and another one
+	// writes.
 	mu      sync.Mutex
 	wake    func() // replaces ready for a connection on an event loop
 	woken   bool   // wake was called since the waiting messages were taken

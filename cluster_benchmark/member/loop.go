@@ -10,11 +10,13 @@ import (
 	"github.com/panjf2000/gnet/v2"
 )
 
-// eventLoop serves many clients on one of gnet's loops, without a goroutine that reads or writes for each.
+// eventLoop serves many clients on one of gnet's loops, without a goroutine that reads or writes
+// for each.
 //
 //	a turn:  read each connection that is ready --> take all those requests, in one go --> write all answers that wait
 //
-// Taking the requests together is the point: their writes reach the engine at once, and share a frame and a sync.
+// Taking the requests together is the point: their writes reach the engine at once, and share a
+// frame and a sync.
 //
 // Owner: gnet's goroutine, except for the fields under mu.
 type eventLoop struct {
@@ -151,7 +153,8 @@ func (l *eventLoop) OnTraffic(conn gnet.Conn) gnet.Action {
 	return gnet.None
 }
 
-// collect adds the whole requests at the start of chunk to those of the turn, and returns the other bytes.
+// collect adds the whole requests at the start of chunk to those of the turn, and returns the other
+// bytes.
 func (l *eventLoop) collect(c *loopGuest, chunk []byte) (rest []byte, err error) {
 	for {
 		m, size, err := cutMessage(chunk)
@@ -204,7 +207,8 @@ func (l *eventLoop) Run(context.Context) error {
 // gnet has no event for that.
 const closingPause = 5 * time.Millisecond
 
-// write passes the waiting answers to gnet. That buffers without a limit, so a client that doesn't take them is disconnected.
+// write passes the waiting answers to gnet. That buffers without a limit, so a client that doesn't
+// take them is disconnected.
 func (c *loopGuest) write() {
 	out, closing, ended := c.takeWaiting(c.spare)
 	if ended != nil {

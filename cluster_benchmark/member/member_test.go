@@ -192,7 +192,8 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// TestGroups: a node with several groups keeps their states apart, and refuses calls to a group that it does not have.
+// TestGroups: a node with several groups keeps their states apart, and refuses calls to a group
+// that it does not have.
 func TestGroups(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, func(cfg *Config) { cfg.Groups = 3 })

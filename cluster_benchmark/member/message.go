@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// protocolVersion is the first byte from each end. Fault injection also drives nodes of older builds, which have version 1.
+// protocolVersion is the first byte from each end. Fault injection also drives nodes of older
+// builds, which have version 1.
 const protocolVersion = 1
 
 // greet exchanges and compares versions.
@@ -75,8 +76,8 @@ type Reader struct {
 // NewReader returns a reader of messages.
 func NewReader(r io.Reader) *Reader { return &Reader{from: bufio.NewReaderSize(r, 64<<10)} }
 
-// Next returns the next message, which is valid until the one after it. Errors: [codec.ErrCorrupt], before anything is allocated; those of
-// the connection.
+// Next returns the next message, which is valid until the one after it. Errors: [codec.ErrCorrupt],
+// before anything is allocated; those of the connection.
 func (r *Reader) Next() (Message, error) {
 	if _, err := io.ReadFull(r.from, r.prefix[:]); err != nil {
 		return Message{}, err
@@ -102,7 +103,8 @@ func (r *Reader) Next() (Message, error) {
 // prefixBytes is the length of the size and the header that precede a message's body.
 const prefixBytes = 4 + headerBytes
 
-// readHeader returns a message without its body, and the size of that. Errors wrap [codec.ErrCorrupt].
+// readHeader returns a message without its body, and the size of that. Errors wrap
+// [codec.ErrCorrupt].
 func readHeader(prefix []byte) (m Message, bodyBytes int, err error) {
 	size := int64(binary.LittleEndian.Uint32(prefix))
 	if size < headerBytes || size > messageBytesMax {
@@ -111,7 +113,8 @@ func readHeader(prefix []byte) (m Message, bodyBytes int, err error) {
 	return Message{Number: binary.LittleEndian.Uint64(prefix[4:]), Kind: Kind(prefix[12])}, int(size - headerBytes), nil
 }
 
-// cutMessage returns the message at the start of b, whose body is a part of b, and its size; 0 if it is not complete.
+// cutMessage returns the message at the start of b, whose body is a part of b, and its size; 0 if
+// it is not complete.
 func cutMessage(b []byte) (m Message, size int, err error) {
 	if len(b) < prefixBytes {
 		return m, 0, nil

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Tests of upgrades build nodes with the engines of released commits. This file stands in for what the oldest of them, 0.1, lacks.
+// Tests of upgrades build nodes with the engines of released commits. This file stands in for what
+// the oldest of them, 0.1, lacks.
 
 var errNewer = errors.New("this engine can't do that yet")
 

@@ -27,7 +27,8 @@ const (
 	ReadStale                      // from any node's own state, no older than [StaleMax]
 )
 
-// StaleMax is the maximum age of a [ReadStale]: it sees everything committed that long before it began.
+// StaleMax is the maximum age of a [ReadStale]: it sees everything committed that long before it
+// began.
 const StaleMax = time.Second
 
 // String returns the way's name.
@@ -38,7 +39,8 @@ func (w Way) String() string {
 	}[w]
 }
 
-// Kinds of requests. Nodes of released builds know them by these numbers; those from 14 to 17 are taken, see [Done].
+// Kinds of requests. Nodes of released builds know them by these numbers; those from 14 to 17 are
+// taken, see [Done].
 const (
 	kindAppend     Kind = 2
 	kindRead       Kind = 3 // the length of the list
@@ -60,7 +62,8 @@ const (
 	kindSyncs      Kind = 23
 )
 
-// request has the fields of a request, little endian, and the membership if nodes are named, or the directory of an export.
+// request has the fields of a request, little endian, and the membership if nodes are named, or the
+// directory of an export.
 type request struct {
 	fields
 	nodes codec.Membership
@@ -98,7 +101,8 @@ func addressed(group codec.GroupID, k Kind, body []byte) (Kind, []byte) {
 	return kindTo, append(append(binary.LittleEndian.AppendUint64(nil, uint64(group)), byte(k)), body...)
 }
 
-// TakeGroup returns the group that a request is for, and leaves the request as it would be for group 1.
+// TakeGroup returns the group that a request is for, and leaves the request as it would be for
+// group 1.
 func (m *Message) TakeGroup() codec.GroupID {
 	if m.Kind != kindTo || len(m.Body) <= 8 {
 		return 1
@@ -110,7 +114,8 @@ func (m *Message) TakeGroup() codec.GroupID {
 	return group
 }
 
-// readRequest decodes a request, and sets the message's kind to its own. Errors: [codec.ErrCorrupt], [codec.ErrVersion].
+// readRequest decodes a request, and sets the message's kind to its own. Errors:
+// [codec.ErrCorrupt], [codec.ErrVersion].
 func readRequest(m *Message) (*request, error) {
 	r := &request{group: m.TakeGroup()}
 	if operations[m.Kind] == nil {

@@ -30,8 +30,9 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interva
 type Server struct {
 	Listener net.Listener
 	Secure   *tls.Config // nil for plain connections
-	// Take takes the requests of a client in turn. Each must be answered once, by [Guest.Answer], unless Take returns an error, which
-	// ends the connection. The message is valid until Take returns.
+	// Take takes the requests of a client in turn. Each must be answered once, by [Guest.Answer],
+	// unless Take returns an error, which ends the connection. The message is valid until Take
+	// returns.
 	Take func(*Guest, Message) error
 	// Refused, if not nil, is called with the reason why a client was not served.
 	Refused func(remote net.Addr, err error)
@@ -70,7 +71,8 @@ func (g *Guest) Remote() net.Addr { return g.under.RemoteAddr() }
 
 var errTooManyCalls = errors.New("too many calls at once")
 
-// OnLoop reports whether the client shares an event loop with others, which wait while one of its requests is taken.
+// OnLoop reports whether the client shares an event loop with others, which wait while one of its
+// requests is taken.
 func (g *Guest) OnLoop() bool { return g.loop != nil }
 
 // Go runs a call on its own goroutine. Its context ends when nobody waits for the answer any more.
@@ -89,7 +91,8 @@ func (g *Guest) Go(call func(context.Context)) {
 	})
 }
 
-// Answer answers a request, with the error if it is not nil. leader is the node that leads as far as this one knows, 0 for none.
+// Answer answers a request, with the error if it is not nil. leader is the node that leads as far
+// as this one knows, 0 for none.
 func (g *Guest) Answer(number uint64, result []byte, err error, leader codec.NodeID) {
 	for ; err == nil && len(result) > pieceBytesMax; result = result[pieceBytesMax:] {
 		_ = g.send(Message{number, Piece, result[:pieceBytesMax]})
@@ -102,8 +105,9 @@ func (g *Guest) Answer(number uint64, result []byte, err error, leader codec.Nod
 	g.calls.Done()
 }
 
-// StartLoops makes n event loops serve the clients without TLS, in place of two goroutines for each. A loop serves no other
-// client while Take blocks. Call it before Serve; Close ends the loops, also after an error.
+// StartLoops makes n event loops serve the clients without TLS, in place of two goroutines for
+// each. A loop serves no other client while Take blocks. Call it before Serve; Close ends the
+// loops, also after an error.
 func (s *Server) StartLoops(n int) error {
 	for range n {
 		l, err := startLoop(s)
@@ -157,7 +161,8 @@ func (s *Server) admit(conn *net.TCPConn) {
 	s.work.Go(func() { s.serve(g) })
 }
 
-// makeRoom disconnects a client that doesn't use the node, and reports whether there was one. mu is held.
+// makeRoom disconnects a client that doesn't use the node, and reports whether there was one. mu is
+// held.
 func (s *Server) makeRoom() bool {
 	for g := range s.guests {
 		if s.Uses != nil && !s.Uses(g) {
@@ -170,8 +175,8 @@ func (s *Server) makeRoom() bool {
 	return false
 }
 
-// Close stops reading and returns when all requests are answered and all connections are closed. Before it, make the node answer what it
-// has accepted.
+// Close stops reading and returns when all requests are answered and all connections are closed.
+// Before it, make the node answer what it has accepted.
 func (s *Server) Close() error {
 	s.closing.Store(true)
 	err := s.Listener.Close()
@@ -219,7 +224,8 @@ func (s *Server) serve(g *Guest) {
 	await()
 }
 
-// open greets a client. read returns when no more of its requests are taken, and await when its connection is closed.
+// open greets a client. read returns when no more of its requests are taken, and await when its
+// connection is closed.
 func (s *Server) open(g *Guest) (read, await func(), err error) {
 	// Goroutine: ends the reading of a dismissed client; returns at once.
 	unhook := context.AfterFunc(g.dismissed, func() { _ = g.under.CloseRead() }) // it fails where the connection has ended already
@@ -237,8 +243,8 @@ func (s *Server) open(g *Guest) (read, await func(), err error) {
 }
 
 func (s *Server) greet(g *Guest) error {
-	// Wine and older versions of Windows lack some of these options. A client that has vanished then
-	// keeps its place for longer, which is no reason to refuse all of them.
+	// Wine and older versions of Windows lack some of these options. A client that has vanished
+	// then keeps its place for longer, which is no reason to refuse all of them.
 	_ = g.under.SetKeepAliveConfig(keepAlive)
 	if err := g.conn.SetDeadline(time.Now().Add(greetTimeout)); err != nil {
 		return err

@@ -318,7 +318,8 @@ func testRequestsInPieces(t *testing.T, loops int) {
 	}
 }
 
-// TestTooManyCallsOnALoop: a client with too many calls is disconnected, and does not hold up the others.
+// TestTooManyCallsOnALoop: a client with too many calls is disconnected, and does not hold up the
+// others.
 func TestTooManyCallsOnALoop(t *testing.T) {
 	address := serve(t, 1)
 	greedy, other := connect(t, address), connect(t, address)
@@ -333,7 +334,8 @@ func TestTooManyCallsOnALoop(t *testing.T) {
 	}
 }
 
-// TestCloseAnswersFirst: a server that closes still sends the answers to the requests that it has taken.
+// TestCloseAnswersFirst: a server that closes still sends the answers to the requests that it has
+// taken.
 func TestCloseAnswersFirst(t *testing.T) { eachFrontEnd(t, testCloseAnswersFirst) }
 
 func testCloseAnswersFirst(t *testing.T, loops int) {

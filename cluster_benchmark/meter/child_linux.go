@@ -71,7 +71,8 @@ func record() (stop func() *Trace) {
 	}
 }
 
-// pollInterval is well below a limit's usual period of 100 ms, so that each pause gets its own time.
+// pollInterval is well below a limit's usual period of 100 ms, so that each pause gets its own
+// time.
 const pollInterval = 10 * time.Millisecond
 
 // counter follows the throttling of one cgroup. Its file is closed when the process ends.

@@ -56,7 +56,8 @@ func packed(c codec.Compression, kind codec.EntryKind, payloads ...string) []byt
 
 var runA, runB = safety.Run{1}, safety.Run{2}
 
-// TestBrokenProtocol: a client that breaks it is disconnected, and the node serves others as before.
+// TestBrokenProtocol: a client that breaks it is disconnected, and the node serves others as
+// before.
 func TestBrokenProtocol(t *testing.T) {
 	t.Parallel()
 	_, addresses := startNodes(t, 1, setting.StoreMemory)
@@ -108,7 +109,8 @@ func TestRefusedQuestions(t *testing.T) {
 	}
 }
 
-// TestOneRunAtATime: a node is one run's as long as any of its connections lasts, and free as soon as the last one is closed.
+// TestOneRunAtATime: a node is one run's as long as any of its connections lasts, and free as soon
+// as the last one is closed.
 func TestOneRunAtATime(t *testing.T) {
 	t.Parallel()
 	_, addresses := startNodes(t, 1, setting.StoreMemory)

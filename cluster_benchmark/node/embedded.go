@@ -60,7 +60,8 @@ func (n *Node) startClients(cfg load.Config) error {
 	return nil
 }
 
-// stopClients ends the node's load, and waits for its outstanding writes. It returns nil if there was none.
+// stopClients ends the node's load, and waits for its outstanding writes. It returns nil if there
+// was none.
 func (n *Node) stopClients(ctx context.Context) (*load.Run, error) {
 	n.mu.Lock()
 	run := n.load
@@ -85,7 +86,8 @@ func (n *Node) share(ctx context.Context) (load.Share, error) {
 	return m.Share(), nil
 }
 
-// ProposerAt implements [load.NodeSource] for the clients in this process, which are those of node 1.
+// ProposerAt implements [load.NodeSource] for the clients in this process, which are those of
+// node 1.
 func (p *processes) ProposerAt(node int) (load.Proposer, error) { return p.local.ProposerAt(node) }
 
 // StartClients implements [target.Embedding].

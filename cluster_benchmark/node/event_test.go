@@ -26,8 +26,8 @@ type played struct {
 // leisure is a measured time that is not over before an event, on however slow a disk.
 const leisure = 5 * time.Minute
 
-// playUnderLoad plays an event on node processes while clients put, and checks that nothing was lost, on any node, and that no
-// process is left.
+// playUnderLoad plays an event on node processes while clients put, and checks that nothing was
+// lost, on any node, and that no process is left.
 func playUnderLoad(t *testing.T, event, store string, duration, over time.Duration) played {
 	t.Helper()
 	return underLoad(t, event, store, func(p *processes) ([]result.Event, error) {
@@ -64,8 +64,8 @@ func underLoad(t *testing.T, event, store string, play func(p *processes) ([]res
 	return played{events, err, before, left, counted, v.Applied}
 }
 
-// TestKilledLeader: its process is gone, another node acknowledges, and what comes back from its directory has all that was
-// acknowledged. What the killed one had done is counted.
+// TestKilledLeader: its process is gone, another node acknowledges, and what comes back from its
+// directory has all that was acknowledged. What the killed one had done is counted.
 func TestKilledLeader(t *testing.T) {
 	t.Parallel()
 	p := playUnderLoad(t, setting.EventLeaderKill, setting.StoreWAL, 800*time.Millisecond, leisure)
@@ -73,7 +73,8 @@ func TestKilledLeader(t *testing.T) {
 		t.Fatalf("%+v, %v", p.events, p.err)
 	}
 	e := p.events[0]
-	// How long it takes is not known: the leader may have stood still for a while before it was killed.
+	// How long it takes is not known: the leader may have stood still for a while before it was
+	// killed.
 	if e.Kind != setting.EventLeaderKill || e.At < 0.2 || e.Recovery <= 0 || e.Took < e.Recovery || e.Rejoined <= 0 || e.Node == 0 {
 		t.Errorf("%+v", e)
 	}
@@ -98,7 +99,8 @@ func (o overAtKill) Kill(id codec.NodeID) (time.Time, error) {
 	return o.Cast.Kill(id)
 }
 
-// TestKilledLeaderWithoutRecovery: when the measured time is over first, that is said, and the node comes back all the same.
+// TestKilledLeaderWithoutRecovery: when the measured time is over first, that is said, and the node
+// comes back all the same.
 func TestKilledLeaderWithoutRecovery(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -130,8 +132,8 @@ func TestSlowFollowerProcess(t *testing.T) {
 	}
 }
 
-// TestSnapshotsOfProcesses: every node takes two while puts go on; then a process joins, is sent one, and has all that the others
-// have at the end.
+// TestSnapshotsOfProcesses: every node takes two while puts go on; then a process joins, is sent
+// one, and has all that the others have at the end.
 func TestSnapshotsOfProcesses(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()

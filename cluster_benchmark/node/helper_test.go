@@ -64,7 +64,8 @@ func await(t *testing.T, what string, holds func() bool) {
 	}
 }
 
-// startNodes starts a cluster by hand, all nodes in this process, and returns where they listen for clients.
+// startNodes starts a cluster by hand, all nodes in this process, and returns where they listen for
+// clients.
 func startNodes(t *testing.T, n int, store string, change ...func(*Config)) ([]*Node, []string) {
 	t.Helper()
 	peers := loopback.Addresses(t, n)
@@ -124,8 +125,8 @@ func startLoad(t *testing.T, target target.Target, s setting.Scenario) *run {
 	}, target)}
 }
 
-// startPacedLoad is [startLoad] for tests that mostly wait. A closed loop would use all processors meanwhile,
-// so only the long form has one.
+// startPacedLoad is [startLoad] for tests that mostly wait. A closed loop would use all processors
+// meanwhile, so only the long form has one.
 func startPacedLoad(t *testing.T, target target.Target, s setting.Scenario) *run {
 	t.Helper()
 	return &run{t, target, load.Start(load.Config{
@@ -177,7 +178,8 @@ func proven(t *testing.T, v safety.Verdict, err error) {
 	}
 }
 
-// troubled reports whether puts failed, and not since a leader stood still until another one was elected, as happens on a busy machine.
+// troubled reports whether puts failed, and not since a leader stood still until another one was
+// elected, as happens on a busy machine.
 func troubled(m load.Measurement) bool {
 	return m.Errors > 0 && !strings.Contains(m.FirstError.Error(), "lead")
 }

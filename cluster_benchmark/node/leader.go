@@ -231,8 +231,8 @@ func (r *route) Proposer() (load.Proposer, error) {
 	return nil, target.ErrNoLeader
 }
 
-// settle waits until all reachable nodes have applied the leader's log, including one that is silent at the moment. The error names the
-// unreachable ones.
+// settle waits until all reachable nodes have applied the leader's log, including one that is
+// silent at the moment. The error names the unreachable ones.
 func (r *route) settle(ctx context.Context) error {
 	var missing error
 	err := target.Await(ctx, func() error {

@@ -84,7 +84,8 @@ func TestProcesses(t *testing.T) {
 	}
 }
 
-// TestGroupsInProcesses: every group is written, led by its node, and checked, whichever way the clients reach it.
+// TestGroupsInProcesses: every group is written, led by its node, and checked, whichever way the
+// clients reach it.
 func TestGroupsInProcesses(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -125,7 +126,8 @@ func TestGroupsInProcesses(t *testing.T) {
 	}
 }
 
-// TestClientsAreSpreadOverTheirConnections: each connection carries writes, before and after the leader is lost.
+// TestClientsAreSpreadOverTheirConnections: each connection carries writes, before and after the
+// leader is lost.
 func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -161,7 +163,8 @@ func TestClientsAreSpreadOverTheirConnections(t *testing.T) {
 	proven(t, v, err)
 }
 
-// TestEmbeddedClientsKeepTheirLeader: node 1 runs in this process, and gets the leadership back if it loses it.
+// TestEmbeddedClientsKeepTheirLeader: node 1 runs in this process, and gets the leadership back if
+// it loses it.
 func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -184,7 +187,8 @@ func TestEmbeddedClientsKeepTheirLeader(t *testing.T) {
 	proven(t, v, err)
 }
 
-// TestEmbeddedClientsKeepTheirFollower: node 1 runs in this process, and gives the leadership back if it gets it.
+// TestEmbeddedClientsKeepTheirFollower: node 1 runs in this process, and gives the leadership back
+// if it gets it.
 func TestEmbeddedClientsKeepTheirFollower(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -206,7 +210,8 @@ func TestEmbeddedClientsKeepTheirFollower(t *testing.T) {
 	proven(t, v, err)
 }
 
-// TestKilledProcess: a node that is killed does not end the run, nor hide what the others can prove.
+// TestKilledProcess: a node that is killed does not end the run, nor hide what the others can
+// prove.
 func TestKilledProcess(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -250,7 +255,8 @@ func TestMajorityKilled(t *testing.T) {
 		<-n.process.Ended()
 	}
 	if !testenv.Long() {
-		// End the search for a leader as its timeout would. [TestClientsGiveUp] waits for that in virtual time.
+		// End the search for a leader as its timeout would. [TestClientsGiveUp] waits for that in
+		// virtual time.
 		await(t, "the loss of the leader", func() bool { return p.routes[0].current.Load() == nil })
 		p.end()
 	}
@@ -285,7 +291,8 @@ func TestClientsGiveUp(t *testing.T) {
 	})
 }
 
-// TestClusterWithoutLeaderHasNotSettled: followers that are cut off are behind, but have lost nothing.
+// TestClusterWithoutLeaderHasNotSettled: followers that are cut off are behind, but have lost
+// nothing.
 func TestClusterWithoutLeaderHasNotSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRemote(runA, nil, 1)
@@ -329,7 +336,8 @@ func startAndWait(dir string) {
 	select {}
 }
 
-// TestOrphans: nodes end with the process that started them, also where that had no chance to end them.
+// TestOrphans: nodes end with the process that started them, also where that had no chance to end
+// them.
 func TestOrphans(t *testing.T) {
 	t.Parallel()
 	parent := exec.Command(ownCommand().Path, beParent, t.TempDir())

@@ -84,7 +84,8 @@ type counted struct {
 	Answers *own.Answers     `json:",omitempty"` // since the previous request
 }
 
-// idBytes is the size of a log id in an answer: term, node and index of 8 bytes each, little endian.
+// idBytes is the size of a log id in an answer: term, node and index of 8 bytes each, little
+// endian.
 const idBytes = 3 * 8
 
 // appendApplied appends the log id of each applied write.
@@ -98,8 +99,8 @@ func appendApplied(dst []byte, applied []pipeline.Result) []byte {
 	return dst
 }
 
-// appendData appends the result of each write, after its length (4 bytes). Only a node with a user's
-// workload sends these, behind the log IDs.
+// appendData appends the result of each write, after its length (4 bytes). Only a node with a
+// user's workload sends these, behind the log IDs.
 func appendData(dst []byte, applied []pipeline.Result) []byte {
 	for i := range applied {
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(applied[i].Data)))

@@ -14,8 +14,9 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// put proposes a frame of writes, which are answered together. Frames are parsed only after the client has claimed the node,
-// and compressed ones are refused: no client compresses, and a few bytes could expand to 64 MiB.
+// put proposes a frame of writes, which are answered together. Frames are parsed only after the
+// client has claimed the node, and compressed ones are refused: no client compresses, and a few
+// bytes could expand to 64 MiB.
 func (n *Node) put(g *member.Guest, m member.Message) error {
 	if _, claimed := n.runOf(g); !claimed {
 		return errors.New("puts of a client that has not claimed this node")

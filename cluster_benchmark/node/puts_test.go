@@ -68,7 +68,8 @@ func (f full) Propose(_ context.Context, data []byte) (engine.Result, error) {
 	return engine.Result{LogID: codec.LogID{Index: codec.Index(data[0])}}, nil
 }
 
-// TestFullNodeDoesNotHoldUpTheLoop: while writes wait for room, an event loop serves other requests, and reuses its buffers.
+// TestFullNodeDoesNotHoldUpTheLoop: while writes wait for room, an event loop serves other
+// requests, and reuses its buffers.
 func TestFullNodeDoesNotHoldUpTheLoop(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -36,8 +36,8 @@ type remote struct {
 	begun       bool
 	machine     []*safety.Machine // set by Close; nil for nodes that did not answer
 
-	// mu guards the fields below. There is no single owner: an event replaces and adds nodes while clients wait for a leader and the
-	// run reads counters.
+	// mu guards the fields below. There is no single owner: an event replaces and adds nodes while
+	// clients wait for a leader and the run reads counters.
 	mu sync.Mutex
 	// nodes[0] is node 1. Each peer has its own lock. The slice is copied on write, so callers of
 	// all can use it without holding mu.
@@ -57,8 +57,9 @@ type remote struct {
 	looking sync.WaitGroup
 }
 
-// ClusterError says that the addresses are not those of one cluster: a node is missing, given twice, or from another cluster.
-// [Describe] and [Connect] return it; the caller corrects the addresses.
+// ClusterError says that the addresses are not those of one cluster: a node is missing, given
+// twice, or from another cluster. [Describe] and [Connect] return it; the caller corrects the
+// addresses.
 type ClusterError struct{ Problem string }
 
 // Error returns the problem.
@@ -74,9 +75,10 @@ type Description struct {
 	Net        string
 }
 
-// Describe asks nodes for their configuration. identity is a PEM file with a client's certificate, key and authorities, for nodes with
-// TLS, or "". Errors: a [setting.ValueError] for an unusable file; a [ClusterError] if the addresses are not those of all nodes of one
-// cluster; a connection error.
+// Describe asks nodes for their configuration. identity is a PEM file with a client's certificate,
+// key and authorities, for nodes with TLS, or "". Errors: a [setting.ValueError] for an unusable
+// file; a [ClusterError] if the addresses are not those of all nodes of one cluster; a connection
+// error.
 func Describe(ctx context.Context, addresses []string, identity string) (Description, error) {
 	r, err := meet(ctx, safety.Run{}, addresses, identity)
 	if err != nil {
@@ -200,7 +202,8 @@ func (r *remote) all() []*peer {
 
 func (r *remote) node(id codec.NodeID) *peer { return r.all()[id-1] }
 
-// Counters returns the sum over all nodes and their earlier processes. For a node that does not answer, the last known values count.
+// Counters returns the sum over all nodes and their earlier processes. For a node that does not
+// answer, the last known values count.
 func (r *remote) Counters() target.Counters {
 	errs := member.AtOnce(r.all(), r.count)
 	r.mu.Lock()

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestRuns: several runs on one cluster, each with its own clients, payloads and ways to put, each proven by itself.
+// TestRuns: several runs on one cluster, each with its own clients, payloads and ways to put, each
+// proven by itself.
 func TestRuns(t *testing.T) {
 	t.Parallel()
 	for _, store := range []string{setting.StoreMemory, setting.StoreWAL} {
@@ -66,7 +67,8 @@ func TestRuns(t *testing.T) {
 	}
 }
 
-// TestFollowsTheLeader: puts go on after the leadership has moved, and nothing acknowledged is lost.
+// TestFollowsTheLeader: puts go on after the leadership has moved, and nothing acknowledged is
+// lost.
 func TestFollowsTheLeader(t *testing.T) {
 	t.Parallel()
 	nodes, addresses := startNodes(t, 3, setting.StoreMemory)
@@ -87,8 +89,8 @@ func TestFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// TestNodeThatStops: a run goes on without one of three nodes, the leader; at the end it says which one it could not look at, and
-// the others are checked.
+// TestNodeThatStops: a run goes on without one of three nodes, the leader; at the end it says which
+// one it could not look at, and the others are checked.
 func TestNodeThatStops(t *testing.T) {
 	t.Parallel()
 	nodes, addresses := startNodes(t, 3, setting.StoreMemory)

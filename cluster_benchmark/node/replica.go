@@ -37,7 +37,7 @@ type Library struct {
 	// Reads lists the kinds of reads that can be measured. If it is not empty, the replica must
 	// implement [load.Reader].
 	Reads []string
-	// Open starts a replica that applies to machine, with an empty log. It listens at cfg.Peers and dials cfg.Members, which
-	// may start later.
+	// Open starts a replica that applies to machine, with an empty log. It listens at cfg.Peers and
+	// dials cfg.Members, which may start later.
 	Open func(cfg Config, machine *safety.Machine) (Replica, error)
 }

@@ -98,10 +98,12 @@ func (n *Node) reply(ctx context.Context, g *member.Guest, q *question) ([]byte,
 	return json.Marshal(value)
 }
 
-// claimWait is the time that a run waits for the previous one, whose closed connections the node may not have noticed yet.
+// claimWait is the time that a run waits for the previous one, whose closed connections the node
+// may not have noticed yet.
 const claimWait = 5 * time.Second
 
-// claim assigns the node to a run, unless another run still has a connection. The writes of the previous run have been answered by then.
+// claim assigns the node to a run, unless another run still has a connection. The writes of the
+// previous run have been answered by then.
 func (n *Node) claim(ctx context.Context, g *member.Guest, run safety.Run) error {
 	ctx, cancel := context.WithTimeout(ctx, claimWait)
 	defer cancel()

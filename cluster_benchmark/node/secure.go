@@ -18,7 +18,8 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// With certificates, peers and clients authenticate each other, in different roles: package trust defines what certificates must name.
+// With certificates, peers and clients authenticate each other, in different roles: package trust
+// defines what certificates must name.
 
 // openTrust loads a node's certificate files for its client port. The engine loads them separately
 // for the peer port.

@@ -22,7 +22,8 @@ func newAuthority(t *testing.T, name string) *trust.Authority {
 	return a
 }
 
-// identityOf writes the certificate of a node, or, for 0, a client, its key, its authority and others into one file.
+// identityOf writes the certificate of a node, or, for 0, a client, its key, its authority and
+// others into one file.
 func identityOf(t *testing.T, by *trust.Authority, node codec.NodeID, others ...*trust.Authority) string {
 	t.Helper()
 	i, err := by.Issue("by-hand", node)

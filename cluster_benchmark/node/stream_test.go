@@ -61,8 +61,8 @@ func proposerOf(t *testing.T, s *stream) load.Proposer {
 	return q
 }
 
-// TestSilentNode: a node that owes answers and sends nothing is given up, with an unknown fate for what it owes; one that owes
-// nothing may be silent for as long as it likes.
+// TestSilentNode: a node that owes answers and sends nothing is given up, with an unknown fate for
+// what it owes; one that owes nothing may be silent for as long as it likes.
 func TestSilentNode(t *testing.T) {
 	t.Parallel()
 	const pause = time.Millisecond
@@ -78,7 +78,8 @@ func TestSilentNode(t *testing.T) {
 	}
 }
 
-// TestBrokenStream: puts on a connection that breaks say so; those after it are not taken, and there is another connection.
+// TestBrokenStream: puts on a connection that breaks say so; those after it are not taken, and
+// there is another connection.
 func TestBrokenStream(t *testing.T) {
 	s, owed := mute(t, time.Hour, true)
 	done := make(chan []error, 1)

@@ -11,8 +11,9 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// TestLeaderThatVanishes: one that stands still keeps its connections open and says nothing. Clients go on with its successor as soon as
-// there is one, and what the old one was given last is lost or not, but never wrong.
+// TestLeaderThatVanishes: one that stands still keeps its connections open and says nothing.
+// Clients go on with its successor as soon as there is one, and what the old one was given last is
+// lost or not, but never wrong.
 func TestLeaderThatVanishes(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
@@ -41,7 +42,8 @@ func TestLeaderThatVanishes(t *testing.T) {
 	proven(t, v, err)
 }
 
-// TestNodeThatStandsStillAtTheEnd is waited for: that it says nothing for a while does not leave the run unproven.
+// TestNodeThatStandsStillAtTheEnd is waited for: that it says nothing for a while does not leave
+// the run unproven.
 func TestNodeThatStandsStillAtTheEnd(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestWatching: a node that is told where shows its metrics there and answers probes, until it is closed.
+// TestWatching: a node that is told where shows its metrics there and answers probes, until it is
+// closed.
 func TestWatching(t *testing.T) {
 	t.Parallel()
 	peers := loopback.Addresses(t, 1)[0]

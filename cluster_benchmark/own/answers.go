@@ -46,7 +46,8 @@ func Commonest(counts map[string]int) (all []Answer) {
 // Sampler keeps a uniform sample of answers in fixed memory. It uses reservoir sampling with skips
 // (Li's Algorithm L), so it never looks at most answers. Its zero value is ready for use.
 type Sampler struct {
-	// mu guards the fields below. There is no single owner: all appliers of a process share a sampler.
+	// mu guards the fields below. There is no single owner: all appliers of a process share a
+	// sampler.
 	mu     sync.Mutex
 	sample []prefix
 	skip   int64   // answers to pass over before the next one is sampled

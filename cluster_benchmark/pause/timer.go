@@ -9,8 +9,8 @@ type Timer interface {
 	Close()
 }
 
-// Coarse is the runtime's own timer. On an idle machine it may be a millisecond late, since Go waits for timers and
-// the network in one system call that takes whole milliseconds.
+// Coarse is the runtime's own timer. On an idle machine it may be a millisecond late, since Go
+// waits for timers and the network in one system call that takes whole milliseconds.
 type Coarse struct{}
 
 // Pause implements [Timer].

@@ -25,7 +25,8 @@ type Node interface {
 // Cluster implements [target.Target], except for Close, for the nodes of a library.
 type Cluster[N Node] struct {
 	Nodes []N
-	// Log returns the bytes and syncs written to the logs of all nodes; nil if they are not counted.
+	// Log returns the bytes and syncs written to the logs of all nodes; nil if they are not
+	// counted.
 	Log func() (bytes, syncs uint64)
 
 	led leaderCounts
@@ -88,8 +89,8 @@ func (c *Cluster[N]) Settle(ctx context.Context) error { return target.Settle(ct
 // Replicas returns the state machine of each node.
 func (c *Cluster[N]) Replicas() []*safety.Machine { return target.Replicas(c.Nodes) }
 
-// ErrNoState stops a node that lags so far that it needs a snapshot. The state machine only checks entries, so it can't restore another
-// node's state.
+// ErrNoState stops a node that lags so far that it needs a snapshot. The state machine only checks
+// entries, so it can't restore another node's state.
 var ErrNoState = errors.New("the state machine takes no state of another node")
 
 // Machine is the state machine of a node, in batches.
@@ -112,7 +113,8 @@ func (m *Machine) Replica() *safety.Machine { return m.Machine }
 // Counts returns the batches and writes that were applied.
 func (m *Machine) Counts() (batches, writes uint64) { return m.batches.Load(), m.writes.Load() }
 
-// LogID returns the same ID for an entry on every replica. A term has at most one leader, so the node is constant.
+// LogID returns the same ID for an entry on every replica. A term has at most one leader, so the
+// node is constant.
 func LogID(term, index uint64) codec.LogID {
 	return codec.LogID{Leader: codec.LeaderID{Term: codec.Term(term), Node: 1}, Index: codec.Index(index)}
 }

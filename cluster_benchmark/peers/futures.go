@@ -11,20 +11,23 @@ import (
 )
 
 const (
-	// asyncMax limits the writes of ProposeAsync that wait for their turn to be answered. More block their callers.
+	// asyncMax limits the writes of ProposeAsync that wait for their turn to be answered. More
+	// block their callers.
 	asyncMax = 1 << 16
-	// busyPause is the longest wait before a write that found the library's queue full is tried again. Usually another write's answer
-	// ends the wait sooner.
+	// busyPause is the longest wait before a write that found the library's queue full is tried
+	// again. Usually another write's answer ends the wait sooner.
 	busyPause = 5 * time.Millisecond
 )
 
 // ErrLeft is returned by [Futures].FinishUnless if the caller has left before the result came.
 var ErrLeft = errors.New("the caller has left")
 
-// Futures are the writes of a library in Go that returns a future for each. It implements [load.Proposer].
+// Futures are the writes of a library in Go that returns a future for each. It implements
+// [load.Proposer].
 type Futures[F any] struct {
-	// FinishUnless, if set before the first write, is finish for a caller that leaves when done is closed. It then returns
-	// [ErrLeft] and keeps the future. Without it, each write with a deadline costs a goroutine.
+	// FinishUnless, if set before the first write, is finish for a caller that leaves when done is
+	// closed. It then returns [ErrLeft] and keeps the future. Without it, each write with a
+	// deadline costs a goroutine.
 	FinishUnless func(future F, done <-chan struct{}) (pipeline.Result, error)
 
 	begin   func(data []byte, timeout time.Duration) (F, error)
@@ -41,8 +44,9 @@ type waiting[F any] struct {
 	answer func(pipeline.Result, error)
 }
 
-// NewFutures returns the writes of a node. begin proposes one, with the time that its caller has left, or 0 without a deadline. An error
-// means that nothing was proposed, and [pipeline.ErrBusy] that there is no room yet. finish waits for the result.
+// NewFutures returns the writes of a node. begin proposes one, with the time that its caller has
+// left, or 0 without a deadline. An error means that nothing was proposed, and [pipeline.ErrBusy]
+// that there is no room yet. finish waits for the result.
 func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error), finish func(F) (pipeline.Result, error)) *Futures[F] {
 	f := &Futures[F]{begin: begin, finish: finish, room: make(chan struct{}), waiting: make(chan waiting[F], asyncMax)}
 	// Goroutine: answers asynchronous writes; ended by Close.
@@ -54,7 +58,8 @@ func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error)
 	return f
 }
 
-// propose passes a write to the library, once that has room. A caller that does not wait, or has a deadline, gets the library's refusal instead.
+// propose passes a write to the library, once that has room. A caller that does not wait, or has a
+// deadline, gets the library's refusal instead.
 func (f *Futures[F]) propose(ctx context.Context, data []byte, waits bool) (future F, err error) {
 	f.pending.Add(1)
 	timeout := time.Duration(0)
@@ -97,8 +102,8 @@ func (f *Futures[F]) answered() {
 	}
 }
 
-// Propose writes data and waits for the result. Once the library has accepted the write, only a context with a deadline ends the
-// wait, with an unknown outcome.
+// Propose writes data and waits for the result. Once the library has accepted the write, only a
+// context with a deadline ends the wait, with an unknown outcome.
 func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
 	future, err := f.propose(ctx, data, true)
 	if err != nil {
@@ -121,7 +126,8 @@ func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result,
 	var result pipeline.Result
 	var err error
 	done := make(chan struct{})
-	// Goroutine: waits for a future, which takes no context; ends with the library's answer, which Close awaits.
+	// Goroutine: waits for a future, which takes no context; ends with the library's answer, which
+	// Close awaits.
 	go func() {
 		defer close(done)
 		result, err = f.await(future)
@@ -179,8 +185,8 @@ func (f *Futures[F]) ProposeBatch(ctx context.Context, datas [][]byte) ([]pipeli
 // Running implements [Node].
 func (f *Futures[F]) Running() bool { return !f.closed.Load() }
 
-// Close refuses new writes and waits until all others are answered. Close the library after it: while it shuts down, it may panic at a write
-// or leave its caller waiting forever.
+// Close refuses new writes and waits until all others are answered. Close the library after it:
+// while it shuts down, it may panic at a write or leave its caller waiting forever.
 func (f *Futures[F]) Close() {
 	f.closed.Store(true)
 	look := time.NewTicker(time.Millisecond)

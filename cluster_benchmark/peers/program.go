@@ -24,8 +24,8 @@ type Library struct {
 	Reads []string
 }
 
-// Main is the main function of a program around a library. The program makes one measurement or, with the argument
-// [node.ChildCommand], runs one node. Main does not return.
+// Main is the main function of a program around a library. The program makes one measurement or,
+// with the argument [node.ChildCommand], runs one node. Main does not return.
 func Main(libraries ...Library) {
 	if len(os.Args) == 2 && os.Args[1] == node.ChildCommand {
 		os.Exit(serveNode(libraries))
@@ -54,7 +54,8 @@ func serveNode(libraries []Library) (exitCode int) {
 	return 0
 }
 
-// Start opens the library in this process or, with a process per node, in this one and its children.
+// Start opens the library in this process or, with a process per node, in this one and its
+// children.
 func (l Library) Start(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 	if !s.Processes {
 		return l.Open(ctx, s, site)

@@ -26,7 +26,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// cargo runs cargo for all programs. What it builds it keeps where bench.sh keeps it, but without optimisation.
+// cargo runs cargo for all programs. What it builds it keeps where bench.sh keeps it, but without
+// optimisation.
 func cargo(t *testing.T, args ...string) {
 	t.Helper()
 	c := exec.Command("cargo", append(args, "--workspace", "--quiet", "--locked", "--target-dir", folder(t))...)
@@ -190,7 +191,8 @@ func (p program) forms(t *testing.T) {
 	})
 }
 
-// atRates: every due write is counted and has a latency, also if the clients are too few to issue it.
+// atRates: every due write is counted and has a latency, also if the clients are too few to issue
+// it.
 func (p program) atRates(t *testing.T) {
 	for _, inflight := range []int{1, 200} {
 		q := p.request(t, func(s *setting.Scenario) {
@@ -268,7 +270,8 @@ func (p program) check(t *testing.T, q measure.Request, one *result.Result) {
 	if one.Warmup != q.Warmup {
 		t.Errorf("warm-up is %g s, want %g", one.Warmup, q.Warmup)
 	}
-	// The histogram has what was answered after the end too, and the same bounds and precision as those of Go programs.
+	// The histogram has what was answered after the end too, and the same bounds and precision as
+	// those of Go programs.
 	h := result.Decode(one.Histogram)
 	if h == nil || h.TotalCount() < int64(one.Ops) || h.LowestTrackableValue() != 1 || h.HighestTrackableValue() != 3_600_000_000_000 || h.SignificantFigures() != 3 {
 		t.Fatalf("histogram is %+v", h)
@@ -345,7 +348,8 @@ func (p program) namesFailedChild(t *testing.T) {
 	}
 }
 
-// namesKilledChild kills one follower in the measured time. The result must name it, and the other nodes are still checked.
+// namesKilledChild kills one follower in the measured time. The result must name it, and the other
+// nodes are still checked.
 func (p program) namesKilledChild(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 // NodeConfig is the configuration of one node of a library.
 type NodeConfig struct {
 	ID codec.NodeID
-	// Listen is where it listens for its peers, and Members has the addresses at which all nodes are dialled. Listen is ""
-	// with net inproc; only the keys of Members count then.
+	// Listen is where it listens for its peers, and Members has the addresses at which all nodes
+	// are dialled. Listen is "" with net inproc; only the keys of Members count then.
 	Listen  string
 	Members map[codec.NodeID]string
 	// Dir is the directory of its log, which may not exist yet; "" for a log in memory.
@@ -26,7 +26,8 @@ type NodeConfig struct {
 	Machine *Machine
 }
 
-// NodeConfigs returns the configurations of a scenario's nodes in this process, with the state machines of the first group.
+// NodeConfigs returns the configurations of a scenario's nodes in this process, with the state
+// machines of the first group.
 func NodeConfigs(s setting.Scenario, site target.Site) (all []NodeConfig, err error) {
 	if site, err = site.WithLinks(s.Nodes); err != nil {
 		return nil, err
@@ -64,8 +65,8 @@ type replica struct {
 	led *leaderCounts
 }
 
-// Status calls a node the leader only if it can read. Its state machine then has every committed write, and the others must
-// reach that.
+// Status calls a node the leader only if it can read. Its state machine then has every committed
+// write, and the others must reach that.
 func (r replica) Status(ctx context.Context) member.Status {
 	s := member.Status{Node: r.id, Role: engine.RoleFollower}
 	if r.Leads() {

@@ -10,9 +10,11 @@
 //
 // # Decisions
 //
-//   - The relay has its own process. In the clients' process it would wait for their scheduler, and its processor time
-//     would count as the target's.
-//   - It delays bytes, not packets: TCP sees two short connections, so slow start and loss are not emulated.
-//   - Each hop costs two more system calls and wakes a process, which can take longer than a short delay. A run therefore
-//     measures the relay first, and holds bytes for that much less. Its results record the round trip that was measured.
+//   - The relay has its own process. In the clients' process it would wait for their scheduler, and
+//     its processor time would count as the target's.
+//   - It delays bytes, not packets: TCP sees two short connections, so slow start and loss are not
+//     emulated.
+//   - Each hop costs two more system calls and wakes a process, which can take longer than a short
+//     delay. A run therefore measures the relay first, and holds bytes for that much less. Its
+//     results record the round trip that was measured.
 package relay

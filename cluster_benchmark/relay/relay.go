@@ -29,8 +29,8 @@ const acceptPause = 10 * time.Millisecond
 // Config is the configuration of a relay.
 type Config struct {
 	Links []target.Link `json:"links"`
-	// RoundTrip is the sum of the times for which bytes are held in both directions. Passing them on
-	// takes time too; see [Correct].
+	// RoundTrip is the sum of the times for which bytes are held in both directions. Passing them
+	// on takes time too; see [Correct].
 	RoundTrip time.Duration `json:"round_trip_ns"`
 }
 
@@ -96,7 +96,8 @@ func (r *Relay) accept(listener net.Listener, node string) {
 	}
 }
 
-// connect relays a connection until both directions have ended. If the node does not listen, the connection is closed.
+// connect relays a connection until both directions have ended. If the node does not listen, the
+// connection is closed.
 func (r *Relay) connect(near *net.TCPConn, node string) {
 	defer near.Close()
 	conn, err := new(net.Dialer).DialContext(r.ctx, "tcp", node)
@@ -124,7 +125,8 @@ func (r *Relay) connect(near *net.TCPConn, node string) {
 	both.Wait()
 }
 
-// spinMax is the longest delay that [pass] waits out itself. A timer and another goroutine would add more than that.
+// spinMax is the longest delay that [pass] waits out itself. A timer and another goroutine would
+// add more than that.
 const spinMax = 30 * time.Microsecond
 
 // pass relays one direction of a connection with a short delay.

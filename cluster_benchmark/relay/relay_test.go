@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// dialThrough returns a connection through a relay. Its other end is an echo, unless nobody listens.
+// dialThrough returns a connection through a relay. Its other end is an echo, unless nobody
+// listens.
 func dialThrough(t *testing.T, roundTrip time.Duration, listens bool) (*net.TCPConn, *Relay) {
 	t.Helper()
 	link := target.Link{Listen: loopback.Address(t), Address: loopback.Address(t)}

@@ -285,7 +285,8 @@ func multiple(v *Verdict, article string) string {
 	return ratioDigits(v.Ratio) + " times " + article
 }
 
-// word returns the verdict on a change as a whole: a loss in one figure outweighs a gain in the other.
+// word returns the verdict on a change as a whole: a loss in one figure outweighs a gain in the
+// other.
 func (c *change) word() string {
 	switch {
 	case c.has("worse"):

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// judgeable returns enough rounds for a verdict. They vary by a few percent, in an order that depends on the target.
+// judgeable returns enough rounds for a verdict. They vary by a few percent, in an order that
+// depends on the target.
 func judgeable(target string, clients int, putPerS, p99 float64) (all []result.Result) {
 	for round := 1; round <= RoundsMin; round++ {
 		factor := []float64{0.98, 1, 1.02}[(round+len(target))%3]
@@ -66,7 +67,8 @@ func TestAnswer(t *testing.T) {
 	}
 }
 
-// TestChartsBeginWithTheAnswer: with its scenario, whatever the order of the results, and a button for each other one.
+// TestChartsBeginWithTheAnswer: with its scenario, whatever the order of the results, and a button
+// for each other one.
 func TestChartsBeginWithTheAnswer(t *testing.T) {
 	p := newPage([]Source{{"f", slices.Concat(
 		judgeable("millrace", 1, 100, 900), judgeable("millrace", 64, 9000, 900), judgeable("etcd", 1, 50, 900), judgeable("etcd", 64, 900, 900))}})
@@ -79,7 +81,8 @@ func TestChartsBeginWithTheAnswer(t *testing.T) {
 	}
 }
 
-// TestHeadOfSeveralLibraries: it says where the clients ran, and does not pass another program's version off as ours.
+// TestHeadOfSeveralLibraries: it says where the clients ran, and does not pass another program's
+// version off as ours.
 func TestHeadOfSeveralLibraries(t *testing.T) {
 	ours := edited(judgeable("millrace", 1, 1000, 900), func(r *result.Result) { r.Build = result.Build{Version: "v1.2.3"} })
 	theirs := edited(judgeable("raft-rs", 1, 1000, 900), func(r *result.Result) {
@@ -91,7 +94,8 @@ func TestHeadOfSeveralLibraries(t *testing.T) {
 	}
 }
 
-// TestDisturbedRoundsInRatios: a row says if its verdict includes them, and one sentence explains missing verdicts.
+// TestDisturbedRoundsInRatios: a row says if its verdict includes them, and one sentence explains
+// missing verdicts.
 func TestDisturbedRoundsInRatios(t *testing.T) {
 	table := newPage([]Source{{"f", slices.Concat(
 		judgeable("millrace", 1, 1000, 900), disturb(judgeable("a", 1, 500, 900), 1, 2),

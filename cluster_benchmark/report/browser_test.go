@@ -70,8 +70,9 @@ type seen struct {
 	Columns int              // how wide the plot of that chart is
 }
 
-// TestChartsInBrowser opens reports as their readers do, on a desk and on a phone: the curves are there in the colors of their
-// runs, nothing sticks out to the side, boxes and keys do what they are for, and the console is silent.
+// TestChartsInBrowser opens reports as their readers do, on a desk and on a phone: the curves are
+// there in the colors of their runs, nothing sticks out to the side, boxes and keys do what they
+// are for, and the console is silent.
 func TestChartsInBrowser(t *testing.T) {
 	var sweep []result.Result
 	for i, target := range []string{"millrace", "etcd", "raft-rs"} {
@@ -113,7 +114,8 @@ func TestChartsInBrowser(t *testing.T) {
 	for name, width := range map[string]int{"desk": 1280, "phone": 375} {
 		checkWindow(t, name, width, windows[name])
 	}
-	// From 1.1 s to 2.9 s, 3.1 s to 6.9 s, 6.95 s to 7.05 s, 7.1 s to 8.9 s and 9.1 s to 9.9 s. What was answered amid a gap is a dot.
+	// From 1.1 s to 2.9 s, 3.1 s to 6.9 s, 6.95 s to 7.05 s, 7.1 s to 8.9 s and 9.1 s to 9.9 s.
+	// What was answered amid a gap is a dot.
 	for i, line := range []bool{true, false, true, false, true} {
 		if got := windows["gap"].Gap; len(got) != 5 || (got[i] > 5) != line {
 			t.Errorf("part %d of a chart with gaps: %d pixels of the curve, want some: %v", i, got, line)
@@ -150,8 +152,8 @@ func checkWindow(t *testing.T, name string, width int, w seen) {
 	}
 }
 
-// lines returns the class of each run in the summary, by its name, and the text of the legends, as a browser has made them
-// once all runs are ticked.
+// lines returns the class of each run in the summary, by its name, and the text of the legends, as
+// a browser has made them once all runs are ticked.
 func lines(t *testing.T, sources ...Source) (marks map[string]string, legends string) {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "page.html")
@@ -174,8 +176,9 @@ func lines(t *testing.T, sources ...Source) (marks map[string]string, legends st
 	return marks, strings.Join(strings.Fields(tags.ReplaceAllString(rest, " ")), " ")
 }
 
-// TestLinesInBrowser: a target, or a file where each has one target, has one color, no two runs look the same, and charts by a setting have a
-// line for each target and file, and those of their other settings.
+// TestLinesInBrowser: a target, or a file where each has one target, has one color, no two runs
+// look the same, and charts by a setting have a line for each target and file, and those of their
+// other settings.
 func TestLinesInBrowser(t *testing.T) {
 	var several, one []result.Result
 	for _, clients := range []int{64, 1} { // in any order
@@ -231,8 +234,9 @@ func TestNamesOfRowsInBrowser(t *testing.T) {
 	}
 }
 
-// TestAnswerInBrowser: on a phone the sentence and its chart are on the first screen, a scenario's button draws its runs, and the
-// curves over achieved throughput are there, with the part that turns back.
+// TestAnswerInBrowser: on a phone the sentence and its chart are on the first screen, a scenario's
+// button draws its runs, and the curves over achieved throughput are there, with the part that
+// turns back.
 func TestAnswerInBrowser(t *testing.T) {
 	var sweep []result.Result
 	for _, clients := range []int{1, 64} {
@@ -261,7 +265,8 @@ func TestAnswerInBrowser(t *testing.T) {
 	}
 }
 
-// TestOtherPageInBrowser: a page of another command has its timeline and tables, and nothing of a report on results.
+// TestOtherPageInBrowser: a page of another command has its timeline and tables, and nothing of a
+// report on results.
 func TestOtherPageInBrowser(t *testing.T) {
 	table := Table{ID: "faults", Title: "Faults", About: "What was injected.", Head: "fault", Columns: []Column{{Title: "description", Words: true}, {Title: "hit"}}}
 	table.Add("loss", "packets are <lost>", "1,234")
@@ -294,8 +299,8 @@ func TestOtherPageInBrowser(t *testing.T) {
 	}
 }
 
-// TestPrintInBrowser prints a report from a dark screen: it is dark on white, no word is cut off, tables repeat their head, and what the
-// page can open is there.
+// TestPrintInBrowser prints a report from a dark screen: it is dark on white, no word is cut off,
+// tables repeat their head, and what the page can open is there.
 func TestPrintInBrowser(t *testing.T) {
 	toText, toPicture := program(t, "pdftotext"), program(t, "pdftoppm")
 	var results []result.Result

@@ -190,7 +190,8 @@ func newDrawn(r *run, differ []setting.Dimension, axis []float64) drawn {
 	return d
 }
 
-// writeCurve returns the [curve] of the writes of all rounds together; nil if no round has a histogram.
+// writeCurve returns the [curve] of the writes of all rounds together; nil if no round has a
+// histogram.
 func writeCurve(rounds []result.Result, axis []float64) []*float64 {
 	h := result.Merged(rounds, func(r *result.Result) string { return r.Histogram })
 	if h == nil {

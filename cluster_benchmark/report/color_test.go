@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// seenBy are what the color-blind see of linear red, green and blue, after Machado, Oliveira and Fernandes 2009: first everybody
-// else, then those without the cones for red, green and blue.
+// seenBy are what the color-blind see of linear red, green and blue, after Machado, Oliveira and
+// Fernandes 2009: first everybody else, then those without the cones for red, green and blue.
 var seenBy = [][9]float64{
 	{1, 0, 0, 0, 1, 0, 0, 0, 1},
 	{0.152286, 1.052583, -0.204868, 0.114503, 0.786281, 0.099216, -0.003882, -0.048116, 1.051998},
@@ -41,7 +41,8 @@ func times(m [9]float64, c [3]float64) (out [3]float64) {
 	return out
 }
 
-// oklab returns where a color lies in a space in which distances are differences that people see: white is 1 from black.
+// oklab returns where a color lies in a space in which distances are differences that people see:
+// white is 1 from black.
 func oklab(c [3]float64) [3]float64 {
 	lms := times([9]float64{0.4122214708, 0.5363325363, 0.0514459929, 0.2119034982, 0.6806995451, 0.1073969566, 0.0883024619, 0.2817188376, 0.6299787005}, c)
 	for i := range lms {

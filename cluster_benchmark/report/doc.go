@@ -13,12 +13,14 @@
 //
 // # Verdicts
 //
-//   - A verdict claims only what holds for a whole 95 % confidence interval. A gate is passed if the interval is within
-//     its limit, failed if it is beyond, and otherwise undecided. ../VERDICTS.md has the rule and its error rates.
+//   - A verdict claims only what holds for a whole 95 % confidence interval. A gate is passed if
+//     the interval is within its limit, failed if it is beyond, and otherwise undecided.
+//     ../VERDICTS.md has the rule and its error rates.
 //   - Each round is one sample; individual writes are not. Two sides from the same run are compared
 //     round by round, which cancels out drift in the machine's speed. Separate runs are compared as
 //     independent samples, which does not.
-//   - With fewer than [RoundsMin] rounds on either side there is no verdict. Disturbed rounds are left out if enough remain.
+//   - With fewer than [RoundsMin] rounds on either side there is no verdict. Disturbed rounds are
+//     left out if enough remain.
 //
 // # The page
 //
@@ -45,12 +47,14 @@
 //
 // # Reading order
 //
-// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks, with pauses.go; share.go, interval.go and judge.go,
-// verdicts; gate.go and limit.go; compare.go with text_plot.go, and verdicts.go, their output; page.go, the page on
-// results, with answer.go, page_tables.go, charts.go, over_time.go and support.go; rates.go, open loops at several rates; imported.go, histogram
-// files; names.go and rows.go, the names of runs, named rows and short sweeps;
-// screen.go, text_table.go and text_answer.go, the layout in a terminal; rounds.go and marks.go, warnings of rounds
-// and their cells; probes.go, the figures of a rate search; causes.go with bottleneck.go and answers.go, the lines below a table;
-// machines.go, where nodes ran; html.go, what any page has; picture.go, histograms.go,
-// histograms_svg.go and over_time_svg.go, the SVG images. browser_test.go opens pages in Chromium, where go test has the tag browser.
+// figure.go and table.go, the tables of a run; overload.go; notes.go, its remarks, with pauses.go;
+// share.go, interval.go and judge.go, verdicts; gate.go and limit.go; compare.go with text_plot.go,
+// and verdicts.go, their output; page.go, the page on results, with answer.go, page_tables.go,
+// charts.go, over_time.go and support.go; rates.go, open loops at several rates; imported.go,
+// histogram files; names.go and rows.go, the names of runs, named rows and short sweeps; screen.go,
+// text_table.go and text_answer.go, the layout in a terminal; rounds.go and marks.go, warnings of
+// rounds and their cells; probes.go, the figures of a rate search; causes.go with bottleneck.go and
+// answers.go, the lines below a table; machines.go, where nodes ran; html.go, what any page has;
+// picture.go, histograms.go, histograms_svg.go and over_time_svg.go, the SVG images.
+// browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

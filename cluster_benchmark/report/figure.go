@@ -262,7 +262,8 @@ func (f *Figure) isReached(g *result.Group) bool {
 	return supports(samples, f.slower)
 }
 
-// hasP99 reports whether rounds have enough writes for a p99. Without one, nothing derived from it is shown.
+// hasP99 reports whether rounds have enough writes for a p99. Without one, nothing derived from it
+// is shown.
 func hasP99(rounds ...result.Result) bool {
 	return figuresNamed("p99")[0].isReached(&result.Group{Rounds: rounds})
 }

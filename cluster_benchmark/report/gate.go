@@ -206,7 +206,8 @@ func missing(source string, g *result.Group) Check {
 	return Check{Source: source, Scenario: g.Key, Row: rowOf(g), Outcome: Undecided, Text: "lacks this scenario of A"}
 }
 
-// unusable returns a failed check if any round, even a disturbed one, has figures that can't be used.
+// unusable returns a failed check if any round, even a disturbed one, has figures that can't be
+// used.
 func unusable(source string, g *result.Group) (check Check, bad bool) {
 	check = Check{Source: source, Scenario: g.Key, Row: rowOf(g), Outcome: Failed, Text: firstProblem(g.Rounds)}
 	// With a deadline, 0 put/s is a valid result: all answers came too late.

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// tableFile returns a percentile table of 1,000 latencies from 1 to 100 ms, with a summary below it.
+// tableFile returns a percentile table of 1,000 latencies from 1 to 100 ms, with a summary below
+// it.
 func tableFile(t *testing.T, name, summary string) Source {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "table")

@@ -115,7 +115,8 @@ type Row struct {
 	group   int    // index into the groups that the table was built from
 }
 
-// Cell is a table cell. A terminal shows only Text and Marks; the other fields are for the HTML page.
+// Cell is a table cell. A terminal shows only Text and Marks; the other fields are for the HTML
+// page.
 type Cell struct {
 	Text   string
 	Marks  string // symbols that refer to warnings

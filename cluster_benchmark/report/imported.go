@@ -93,7 +93,8 @@ func (t *Table) addImportedRates(pairs []pair) {
 	}
 }
 
-// atRate returns words such as " at 2,000 op/s" if the run has a rate, and so does a histogram file.
+// atRate returns words such as " at 2,000 op/s" if the run has a rate, and so does a histogram
+// file.
 func (p *page) atRate(r *run) string {
 	if rateOf(r.group) == 0 || !slices.ContainsFunc(groupsOf(p.Runs), hasImportedRate) {
 		return ""

@@ -18,12 +18,12 @@ const (
 	power = 0.8
 )
 
-// medianInterval returns the interval of the median of at least [RoundsMin] values, none of them negative. It
-// sorts them.
+// medianInterval returns the interval of the median of at least [RoundsMin] values, none of them
+// negative. It sorts them.
 //
-// The ends are order statistics, as in the sign test, so they assume no distribution. Few rounds offer only a few
-// levels of confidence: 99.2 % or 93.0 % for eight. Each end is therefore interpolated between the two nearest
-// values (Hettmansperger and Sheather, 1986).
+// The ends are order statistics, as in the sign test, so they assume no distribution. Few rounds
+// offer only a few levels of confidence: 99.2 % or 93.0 % for eight. Each end is therefore
+// interpolated between the two nearest values (Hettmansperger and Sheather, 1986).
 func medianInterval(values []float64) Interval {
 	slices.Sort(values)
 	n := len(values)
@@ -40,7 +40,8 @@ func medianInterval(values []float64) Interval {
 	return Interval{between(values[k-1], values[k], inward), between(values[n-k], values[n-k-1], inward)}
 }
 
-// between interpolates geometrically, so that the interval of B / A is the reciprocal of that of A / B.
+// between interpolates geometrically, so that the interval of B / A is the reciprocal of that of A
+// / B.
 func between(outer, inner, part float64) float64 {
 	if step := inner / outer; step > 0 && !math.IsInf(step, 1) {
 		return outer * math.Pow(step, part)
@@ -52,9 +53,10 @@ func between(outer, inner, part float64) float64 {
 // level.
 const unpairedMin = 4
 
-// shiftInterval returns the interval of the factor between two independent samples of sizes n and m, given the
-// ratios of all their pairs, which it sorts. It holds the factors that the Mann-Whitney U test does not reject
-// (Hodges and Lehmann). The critical value of U comes from the normal approximation, which errs on the wide side.
+// shiftInterval returns the interval of the factor between two independent samples of sizes n and
+// m, given the ratios of all their pairs, which it sorts. It holds the factors that the
+// Mann-Whitney U test does not reject (Hodges and Lehmann). The critical value of U comes from the
+// normal approximation, which errs on the wide side.
 func shiftInterval(ratios []float64, n, m int) Interval {
 	slices.Sort(ratios)
 	pairs := float64(n * m)
@@ -67,7 +69,8 @@ func shiftInterval(ratios []float64, n, m int) Interval {
 type evidence struct {
 	values []float64 // the values that the interval was computed from
 	quiet  []float64 // the same, from undisturbed rounds alone
-	// unpaired says that the values are the ratios of all pairs of two samples, rather than one for each round.
+	// unpaired says that the values are the ratios of all pairs of two samples, rather than one for
+	// each round.
 	unpaired bool
 	rounds   int // number of measured rounds, including disturbed ones
 	// quietRounds is the number of undisturbed rounds if unpaired is set.

@@ -8,7 +8,8 @@ import (
 	"github.com/aclements/go-moremath/stats"
 )
 
-// TestMedianIntervalCovers: the interval has its confidence for any number of rounds, with light and heavy tails.
+// TestMedianIntervalCovers: the interval has its confidence for any number of rounds, with light
+// and heavy tails.
 func TestMedianIntervalCovers(t *testing.T) {
 	const trials = 4000
 	random := rand.New(rand.NewPCG(1, 2))

@@ -34,7 +34,8 @@ func (s Side) spread() string {
 
 // Verdict is the comparison of a figure.
 type Verdict struct {
-	// Source and Base are the letters of the new side and of the side that it is divided by. [Case.Judge] sets them.
+	// Source and Base are the letters of the new side and of the side that it is divided by.
+	// [Case.Judge] sets them.
 	Source, Base string
 	// Old and New summarize the rounds that the ratio is based on.
 	Old, New Side
@@ -43,8 +44,8 @@ type Verdict struct {
 	Compared bool
 	// Interval is the ratio's confidence interval. It is valid if Word is not empty.
 	Interval Interval
-	// Word is "noise" if the interval contains 1, else "better" or "worse", or "higher" or "lower" if neither
-	// direction is good. Without a verdict it is "", and Why is the reason.
+	// Word is "noise" if the interval contains 1, else "better" or "worse", or "higher" or "lower"
+	// if neither direction is good. Without a verdict it is "", and Why is the reason.
 	Word, Why string
 	// Paired reports that both sides were measured within the same rounds.
 	Paired bool
@@ -222,7 +223,8 @@ func quiet(rounds []result.Result) []result.Result {
 	return slices.DeleteFunc(slices.Clone(rounds), func(r result.Result) bool { return r.Disturbed != "" })
 }
 
-// evidence returns the ratios of a figure: one for each round or, between separate runs, for each pair of rounds.
+// evidence returns the ratios of a figure: one for each round or, between separate runs, for each
+// pair of rounds.
 func (s *selection) evidence(f *Figure) evidence {
 	e := evidence{unpaired: !s.paired, rounds: s.measured}
 	before, after := each(s.old, f.compared), each(s.new, f.compared)

@@ -103,8 +103,8 @@ func WithFailures(limits []Limit, sources []Source) []Limit {
 	return all
 }
 
-// Check checks each scenario of the engine in a source, whose name may be "". Ceilings and other libraries have no
-// limits. The limit is undecided if no scenario measures its figure.
+// Check checks each scenario of the engine in a source, whose name may be "". Ceilings and other
+// libraries have no limits. The limit is undecided if no scenario measures its figure.
 func (l *Limit) Check(s Source) (checks []Check) {
 	for _, g := range result.Groups(s.Results) {
 		if check, bad := unusable(s.Name, &g); bad && g.Key.Target == setting.Millrace {
@@ -120,7 +120,8 @@ func (l *Limit) Check(s Source) (checks []Check) {
 	return checks
 }
 
-// Missing returns a check for each scenario of the first source that the limit covers and another source lacks.
+// Missing returns a check for each scenario of the first source that the limit covers and another
+// source lacks.
 func (l *Limit) Missing(sources []Source) (checks []Check) {
 	cases, _ := Cases(sources)
 	for _, c := range cases {

@@ -116,7 +116,8 @@ func eachRound(results []result.Result, visit func(r *result.Result, run string)
 
 func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, round %d: ", run, r.Round) }
 
-// roundWarnings returns the conditions that make the figures of a round less reliable or incomplete.
+// roundWarnings returns the conditions that make the figures of a round less reliable or
+// incomplete.
 func roundWarnings(results []result.Result) (all []roundWarning) {
 	eachRound(results, func(r *result.Result, run string) {
 		if r.Imported() {

@@ -12,7 +12,8 @@ const overloadAbout = "Load is the rate as a multiple of the capacity. Answered 
 	"Refused writes were certainly not applied. Late ones had no answer in time, and may have been applied. " +
 	"A write counts once, when it ends. Applied entries beyond the answered ones were work for callers who had left."
 
-// overloadTable returns the outcomes of the writes in the groups with a deadline. It has no rows if there are none.
+// overloadTable returns the outcomes of the writes in the groups with a deadline. It has no rows if
+// there are none.
 func overloadTable(groups []result.Group) *Table {
 	t := &Table{ID: "overload", Title: "Answered against offered", About: overloadAbout}
 	type column struct {

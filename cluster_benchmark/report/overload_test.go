@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// overloadOf returns a result at a capacity of 2,000 writes a second. Of the writes that are not answered, a quarter are late.
+// overloadOf returns a result at a capacity of 2,000 writes a second. Of the writes that are not
+// answered, a quarter are late.
 func overloadOf(target string, rate, answered float64) result.Result {
 	r := measured(target, 256, 1, answered, 20)
 	r.Rate, r.Capacity, r.Deadline, r.Attempts = rate, 2000, setting.Seconds(time.Second), 1
@@ -68,7 +69,8 @@ func TestOverloadIsShown(t *testing.T) {
 	}
 }
 
-// TestNeverIsTheWorstRecovery: it is no missing figure in comparisons and limits, and neither are zero answers.
+// TestNeverIsTheWorstRecovery: it is no missing figure in comparisons and limits, and neither are
+// zero answers.
 func TestNeverIsTheWorstRecovery(t *testing.T) {
 	t.Parallel()
 	var never, soon []result.Result

@@ -161,7 +161,8 @@ type pair struct {
 	baseName  string // name of the baseline's file, target or setting
 }
 
-// judge returns the verdict on one of the [Figures]. A percentile of too few operations has no ratio.
+// judge returns the verdict on one of the [Figures]. A percentile of too few operations has no
+// ratio.
 func (c *pair) judge(figure string) Verdict {
 	f := &figuresNamed(figure)[0]
 	v := Judge(f, c.base.all, c.run.all)

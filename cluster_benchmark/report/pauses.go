@@ -60,7 +60,8 @@ func notePauses(shown []Figure) noter {
 	}
 }
 
-// PrintPauses prints the warnings about pauses for the probes of a search, and the goal's percentile.
+// PrintPauses prints the warnings about pauses for the probes of a search, and the goal's
+// percentile.
 func PrintPauses(w io.Writer, probes []result.Result, goal result.Goal) {
 	printNotes(w, collect([]Source{{Results: probes}}, func(results []result.Result, say func(text, of string)) {
 		warnOfPauses(results, figuresNamed(goal.Name()), say)

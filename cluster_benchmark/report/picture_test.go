@@ -67,7 +67,8 @@ func TestPictureUsesQuietRounds(t *testing.T) {
 	}
 }
 
-// With two files of one target, the bars had only letters, and the picture was too narrow for its texts.
+// With two files of one target, the bars had only letters, and the picture was too narrow for its
+// texts.
 func TestPictureNamesMillraceAndHasRoomForItsTexts(t *testing.T) {
 	var written bytes.Buffer
 	sources := []Source{{Name: "old.jsonl", Results: judgeable("millrace", 1, 2000, 500)}, {Name: "new.jsonl", Results: judgeable("millrace", 1, 3000, 400)}}

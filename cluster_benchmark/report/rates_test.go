@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// openLoop returns a round in which a part of the offered writes was answered, with a p99 in microseconds.
+// openLoop returns a round in which a part of the offered writes was answered, with a p99 in
+// microseconds.
 func openLoop(target string, rate, answered, p99 float64, goal *result.Goal) result.Result {
 	r := measured(target, 256, 1, rate*answered, 1)
 	r.Rate, r.Ops, r.Latency.P99, r.Goal = rate, uint64(1000*answered), p99, goal
@@ -56,7 +57,8 @@ func TestHighestRate(t *testing.T) {
 	}
 }
 
-// TestLatencyOverAchievedThroughput: it is the first chart, and its points are in the order of their offered rates.
+// TestLatencyOverAchievedThroughput: it is the first chart, and its points are in the order of
+// their offered rates.
 func TestLatencyOverAchievedThroughput(t *testing.T) {
 	sources := []Source{{"f", search()}}
 	inOrder(t, written(t, sources...), `id="answer"`, `id="chart-load"`, `id="chart-percentiles"`, `id="highest"`, `id="summary"`)

@@ -38,7 +38,8 @@ func latenciesFrom(us float64) *result.Result {
 	return r
 }
 
-// measured is a round with so many clients, whose puts took from 1 to 1000 times the given microseconds.
+// measured is a round with so many clients, whose puts took from 1 to 1000 times the given
+// microseconds.
 func measured(target string, clients, round int, putPerS, us float64) result.Result {
 	latencies := latenciesFrom(us)
 	r := result.Result{
@@ -97,7 +98,8 @@ func inOrder(t *testing.T, page string, texts ...string) {
 	}
 }
 
-// TestOrderOfSections: what went wrong comes first, then the answer, its chart and the tables. The rest is folded.
+// TestOrderOfSections: what went wrong comes first, then the answer, its chart and the tables. The
+// rest is folded.
 func TestOrderOfSections(t *testing.T) {
 	good, bad := measured("millrace", 64, 1, 1000, 10), measured("millrace", 64, 1, 1000, 10)
 	bad.Invalid, bad.Commit, bad.CPU, bad.Errors = "disturbed", "def", 5, 1
@@ -315,7 +317,8 @@ func TestFilesAreToldApart(t *testing.T) {
 	}
 }
 
-// TestCompared: a report sets files, or the targets of one, side by side as the command compare does.
+// TestCompared: a report sets files, or the targets of one, side by side as the command compare
+// does.
 func TestCompared(t *testing.T) {
 	engine, other := measured("millrace", 64, 1, 1000, 10), measured("etcd", 64, 1, 1500, 20)
 	ceiling := measured("ceiling-disk", 64, 1, 9999, 1)
@@ -343,7 +346,8 @@ func TestCompared(t *testing.T) {
 	}
 }
 
-// TestOddResults: what a result does not say is left out, and what no run would say is text, which does not break the page.
+// TestOddResults: what a result does not say is left out, and what no run would say is text, which
+// does not break the page.
 func TestOddResults(t *testing.T) {
 	bare := result.Result{Schema: result.Schema}
 	page := written(t, Source{Name: "<f>", Results: []result.Result{bare}})

@@ -20,7 +20,8 @@ type roundWarning struct {
 	size float64
 }
 
-// noteWarnings reports conditions that make the figures less reliable or incomplete, for each round.
+// noteWarnings reports conditions that make the figures less reliable or incomplete, for each
+// round.
 func noteWarnings(results []result.Result, say func(text, of string)) {
 	for _, w := range roundWarnings(results) {
 		say(w.text, w.label+w.detail)

@@ -69,9 +69,9 @@ func stagesTable(groups []result.Group) *Table {
 	return t
 }
 
-// Print prints the answer in a sentence, the throughput and latency of each scenario and target, and
-// the ratios between targets. If all is set, it also prints the stages of a write and the resource
-// use. results must not be empty.
+// Print prints the answer in a sentence, the throughput and latency of each scenario and target,
+// and the ratios between targets. If all is set, it also prints the stages of a write and the
+// resource use. results must not be empty.
 func Print(w io.Writer, results []result.Result, all bool) {
 	w = Wrapped(w)
 	PrintAnswer(w, results)
@@ -241,7 +241,8 @@ func ratioTable(groups []result.Group) *Table {
 	return t
 }
 
-// explain says what ceilings are, and where the clients ran if the scenario's description leaves that out.
+// explain says what ceilings are, and where the clients ran if the scenario's description leaves
+// that out.
 func explain(w io.Writer, groups []result.Group) {
 	if slices.ContainsFunc(groups, func(g result.Group) bool { return setting.IsCeiling(g.Key.Target) }) {
 		fmt.Fprintln(w, "Ceilings have no Raft: they show what the same clients reach on this machine.")
@@ -264,7 +265,8 @@ func explain(w io.Writer, groups []result.Group) {
 	}
 }
 
-// machines returns the build and machine of the first result and, if nodes ran elsewhere, a line for each of them.
+// machines returns the build and machine of the first result and, if nodes ran elsewhere, a line
+// for each of them.
 func machines(results []result.Result) []string {
 	places := hostPlaces(results)
 	for i := range results {

@@ -69,7 +69,8 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// TestCompareGOMAXPROCS: results that differ in it are compared, whether it was set or is the machine's, and the difference is named once.
+// TestCompareGOMAXPROCS: results that differ in it are compared, whether it was set or is the
+// machine's, and the difference is named once.
 func TestCompareGOMAXPROCS(t *testing.T) {
 	old, set := sample("millrace", 64, 1000), sample("millrace", 64, 2000)
 	old.GOMAXPROCS, set.GOMAXPROCS, set.Procs = 2, 1, 1
@@ -92,7 +93,8 @@ func TestCompareGOMAXPROCS(t *testing.T) {
 	}
 }
 
-// TestCompareGroups: results with different numbers of groups are compared. A single group is named only beside others.
+// TestCompareGroups: results with different numbers of groups are compared. A single group is named
+// only beside others.
 func TestCompareGroups(t *testing.T) {
 	one, many := sample("millrace", 64, 1000), sample("millrace", 64, 2000)
 	one.Groups, many.Groups = 1, 16
@@ -256,7 +258,8 @@ func TestDisturbedMachine(t *testing.T) {
 	}
 }
 
-// TestRatiosNameTheirBase: a scenario that the first source lacks is compared with the first that has it.
+// TestRatiosNameTheirBase: a scenario that the first source lacks is compared with the first that
+// has it.
 func TestRatiosNameTheirBase(t *testing.T) {
 	var out bytes.Buffer
 	if err := Compare(&out, []Source{{"a", steady("y", 2, 100)}, {"b", steady("x", 1, 100)}, {"c", another(steady("x", 1, 50))}}); err != nil {

@@ -40,7 +40,8 @@ func TestEventsAreTold(t *testing.T) {
 	}
 }
 
-// TestUnknownFatesAreProvenToo: what a killed leader had taken is said to be there everywhere or nowhere.
+// TestUnknownFatesAreProvenToo: what a killed leader had taken is said to be there everywhere or
+// nowhere.
 func TestUnknownFatesAreProvenToo(t *testing.T) {
 	r := sample("millrace", 256, 1000)
 	r.Safety.Unknown = 83

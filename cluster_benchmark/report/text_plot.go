@@ -29,8 +29,9 @@ type textCurve struct {
 	nines     float64 // extent of the curve: 3 for 1,000 requests, which reach 99.9 %
 }
 
-// plotLatency draws latency by percentile, with each source's letter as its mark. A histogram may be nil, and requests
-// has the number behind each. The axis of percentiles is logarithmic: each step has a tenth of the writes of the one before.
+// plotLatency draws latency by percentile, with each source's letter as its mark. A histogram may
+// be nil, and requests has the number behind each. The axis of percentiles is logarithmic: each
+// step has a tenth of the writes of the one before.
 //
 // The plot is drawn here because terminal chart libraries lack such an axis, or need color to
 // distinguish curves.
@@ -81,10 +82,12 @@ func (c *textCurve) at(nines float64) int64 {
 	return result.ValueAt(c.histogram, 100*(1-math.Pow(10, -nines)))
 }
 
-// plotTicks are the logarithms of the ticks in each decade of latency, at which the axis may also end.
+// plotTicks are the logarithms of the ticks in each decade of latency, at which the axis may also
+// end.
 var plotTicks = []float64{0, math.Log10(2), math.Log10(5), 1}
 
-// tickTolerance is the distance at which a latency still counts as on a tick: a histogram's rounding error.
+// tickTolerance is the distance at which a latency still counts as on a tick: a histogram's
+// rounding error.
 const tickTolerance = 0.001
 
 func tickBelow(v float64) float64 {

@@ -62,7 +62,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestFirstTable: without the flag for more, it is short enough for a newcomer, and says what a ceiling is.
+// TestFirstTable: without the flag for more, it is short enough for a newcomer, and says what a
+// ceiling is.
 func TestFirstTable(t *testing.T) {
 	var out bytes.Buffer
 	results := []result.Result{sample("millrace", 256, 1000), sample("ceiling-disk", 256, 1000)}
@@ -102,7 +103,8 @@ func TestTableSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestWhatTheLatencyLeavesOut: puts that failed are counted, and their clients' wait for a leader is said not to be measured.
+// TestWhatTheLatencyLeavesOut: puts that failed are counted, and their clients' wait for a leader
+// is said not to be measured.
 func TestWhatTheLatencyLeavesOut(t *testing.T) {
 	var results []result.Result
 	for round, failed := range []uint64{0, 300, 1200} {
@@ -143,8 +145,8 @@ func TestSafetyThatIsNotProven(t *testing.T) {
 	}
 }
 
-// TestOpenLoop: the rate stands among the conditions, how late the generator was among the figures; and what kept puts
-// waiting is said.
+// TestOpenLoop: the rate stands among the conditions, how late the generator was among the figures;
+// and what kept puts waiting is said.
 func TestOpenLoop(t *testing.T) {
 	at := func(rate float64, g result.Generator) result.Result {
 		r := sample("millrace", 256, 900)
@@ -197,7 +199,8 @@ func TestFigures(t *testing.T) {
 	}
 }
 
-// TestNumbers: thousands are told apart wherever a number stands, and a unit is that of the rounded number.
+// TestNumbers: thousands are told apart wherever a number stands, and a unit is that of the rounded
+// number.
 func TestNumbers(t *testing.T) {
 	for _, c := range [][2]string{
 		{significant(0.123), "0.12"}, {significant(45.67), "45.7"}, {significant(1002), "1,002"}, {significant(14671.6), "14,672"},
@@ -232,8 +235,8 @@ func TestLongRemarks(t *testing.T) {
 	}
 }
 
-// TestRatiosBetweenTargets: each target is compared with the engine in the same scenario and round, whichever came
-// first. A p99 that five of 500 writes decide has no ratio.
+// TestRatiosBetweenTargets: each target is compared with the engine in the same scenario and round,
+// whichever came first. A p99 that five of 500 writes decide has no ratio.
 func TestRatiosBetweenTargets(t *testing.T) {
 	etcd := changed(sixRounds("etcd", 0.5), func(r *result.Result) { r.WALBackend = "etcd" })
 	results := append(slices.Concat(etcd, sixRounds("millrace", 1)), sample("millrace", 1, 100), sample("etcd", 1, 50), sample("etcd", 64, 900))

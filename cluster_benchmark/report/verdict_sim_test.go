@@ -73,7 +73,8 @@ func (e experiment) rates(random *rand.Rand) (percent [Failed + 1]float64) {
 	return percent
 }
 
-// skip draws the random numbers that [experiment.rates] would, so that later experiments get the same ones.
+// skip draws the random numbers that [experiment.rates] would, so that later experiments get the
+// same ones.
 func (e experiment) skip(random *rand.Rand) {
 	m := simulatedMachine{random: random}
 	for range simulationTrials * 2 * e.rounds {
@@ -89,8 +90,8 @@ func wantInVerdictsPage(t *testing.T, text string) {
 	}
 }
 
-// TestErrorRates measures false alarms and misses, holds them to the confidence, and keeps VERDICTS.md in step.
-// The default form has one row of its table for each kind of interval.
+// TestErrorRates measures false alarms and misses, holds them to the confidence, and keeps
+// VERDICTS.md in step. The default form has one row of its table for each kind of interval.
 func TestErrorRates(t *testing.T) {
 	t.Parallel()
 	const wrongMax = 4 // percent: 2.5, and three standard errors of 1,000 trials

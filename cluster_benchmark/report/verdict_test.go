@@ -75,7 +75,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestHostWithQuota: a host that throttles the busier side in every round must not prevent a verdict for good.
+// TestHostWithQuota: a host that throttles the busier side in every round must not prevent a
+// verdict for good.
 func TestHostWithQuota(t *testing.T) {
 	using := func(putPerS, cores float64, d result.Disturbance) []result.Result {
 		all := changed(steady("x", 1, putPerS), func(r *result.Result) {
@@ -94,7 +95,8 @@ func TestHostWithQuota(t *testing.T) {
 	wantGate(t, "other programs too", gate(using(50, 1.1, shared)), Undecided, oneSided...)
 }
 
-// TestWords: fewer writes are worse, a shorter latency is better, and neither is good where a figure tells how something works.
+// TestWords: fewer writes are worse, a shorter latency is better, and neither is good where a
+// figure tells how something works.
 func TestWords(t *testing.T) {
 	for better, want := range map[Better][2]string{More: {"worse", "better"}, Less: {"better", "worse"}, Neither: {"lower", "higher"}} {
 		if got := better.labels(); got != want {

@@ -18,8 +18,8 @@ type Verdicts struct {
 	Gates   []Gate
 }
 
-// The two formats begin with these marks, so that a program can tell them from a file that it must not replace,
-// and a bot can find its earlier comment.
+// The two formats begin with these marks, so that a program can tell them from a file that it must
+// not replace, and a bot can find its earlier comment.
 const (
 	MarkdownMark = "<!-- cluster_benchmark verdicts -->\n"
 	JSONMark     = "{\n  \"verdicts_schema\": "

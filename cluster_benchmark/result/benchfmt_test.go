@@ -108,8 +108,8 @@ func TestBenchFormatOfReads(t *testing.T) {
 	}
 }
 
-// TestBenchFormatOfTwoCommits: benchstat puts only results with the same configuration into one table, so two commits must
-// share it.
+// TestBenchFormatOfTwoCommits: benchstat puts only results with the same configuration into one
+// table, so two commits must share it.
 func TestBenchFormatOfTwoCommits(t *testing.T) {
 	old, new := sample(), sample()
 	new.Commit, new.Version, new.Go, new.Machine.Kernel, new.Started = "def", "v2", "go2", "7", new.Started.Add(1e9)

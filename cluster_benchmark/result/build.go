@@ -22,11 +22,12 @@ type Build struct {
 
 const unknown = "unknown"
 
-// Set by the linker, because the Go toolchain finds no git data in linked worktrees and submodules. Programs around other
-// libraries set them too.
+// Set by the linker, because the Go toolchain finds no git data in linked worktrees and submodules.
+// Programs around other libraries set them too.
 var version, commit, modified string
 
-// ThisBuild returns the build of this binary, with "unknown" for anything that neither the toolchain nor the linker recorded.
+// ThisBuild returns the build of this binary, with "unknown" for anything that neither the
+// toolchain nor the linker recorded.
 func ThisBuild() Build {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -44,7 +45,8 @@ func ThisBuild() Build {
 	return b
 }
 
-// Modified returns "true", "false", or "" for unknown. Older results have false with an unknown commit.
+// Modified returns "true", "false", or "" for unknown. Older results have false with an unknown
+// commit.
 func (b *Build) Modified() string {
 	if b.Dirty == nil || !*b.Dirty && b.Commit == unknown {
 		return ""

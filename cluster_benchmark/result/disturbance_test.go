@@ -43,7 +43,8 @@ func TestFindDisturbed(t *testing.T) {
 	}
 }
 
-// TestGeneratorBehindOnce: if the generator kept up in most rounds, the machine was disturbed in the others.
+// TestGeneratorBehindOnce: if the generator kept up in most rounds, the machine was disturbed in
+// the others.
 func TestGeneratorBehindOnce(t *testing.T) {
 	for behind, want := range []int{0, 1, 0, 0} { // excused rounds
 		results := measured("x", "millrace", 1, 1, 1)

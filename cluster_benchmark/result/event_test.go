@@ -21,8 +21,8 @@ func TestEventsInTheLine(t *testing.T) {
 	}
 }
 
-// TestStretches: intervals count if they lie entirely within a stretch; a short event uses those that it overlaps. Intervals
-// between two events belong to both.
+// TestStretches: intervals count if they lie entirely within a stretch; a short event uses those
+// that it overlaps. Intervals between two events belong to both.
 func TestStretches(t *testing.T) {
 	r := sample()
 	r.Duration = 8

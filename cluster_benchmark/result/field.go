@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// derived has the figures that are calculated from several fields, by the names under which text formats and tables know them.
+// derived has the figures that are calculated from several fields, by the names under which text
+// formats and tables know them.
 var derived = map[string]func(*Result) float64{
 	"cpu_cores":           func(r *Result) float64 { return ratio(r.CPU, r.counted()) },
 	"cpu_us_per_put":      func(r *Result) float64 { return r.microsPerPut(r.CPU) },
@@ -43,7 +44,8 @@ func (r *Result) microsPerPut(seconds float64) float64 {
 	return ratio(1e6*ratio(seconds, r.counted()), r.PutPerS)
 }
 
-// failedShare returns the part of the writes, or with the prefix "reads." of the reads, that ended with an error.
+// failedShare returns the part of the writes, or with the prefix "reads." of the reads, that ended
+// with an error.
 func (r *Result) failedShare(prefix string) float64 {
 	ops, errors := r.Ops, r.Errors
 	if prefix != "" {
@@ -53,7 +55,8 @@ func (r *Result) failedShare(prefix string) float64 {
 	return ratio(float64(errors), float64(ops+errors))
 }
 
-// Value returns a figure by its name in the line, as "latency_us.p99", or in derived; 0 where there is none.
+// Value returns a figure by its name in the line, as "latency_us.p99", or in derived; 0 where there
+// is none.
 func (r *Result) Value(name string) float64 {
 	if of, ok := derived[name]; ok {
 		return of(r)
@@ -65,8 +68,8 @@ func (r *Result) Value(name string) float64 {
 	return v.Convert(reflect.TypeFor[float64]()).Float()
 }
 
-// field returns a field by its name in the line, and whether the line leaves it out when it is empty. It is invalid where the line has no such
-// field.
+// field returns a field by its name in the line, and whether the line leaves it out when it is
+// empty. It is invalid where the line has no such field.
 func (r *Result) field(name string) (v reflect.Value, omitted bool) {
 	v = reflect.ValueOf(r).Elem()
 	for word := range strings.SplitSeq(name, ".") {
@@ -88,8 +91,8 @@ func (r *Result) field(name string) (v reflect.Value, omitted bool) {
 // optional has the prefixes of the derived figures for which 0 means that they were not measured.
 var optional = []string{"loop_", "leader_", "follower_", "floor_"}
 
-// text returns a value for text formats. It is "" where the line has no such field, for a number that the line leaves out when it is 0, and
-// for latencies where nothing was answered.
+// text returns a value for text formats. It is "" where the line has no such field, for a number
+// that the line leaves out when it is 0, and for latencies where nothing was answered.
 func (r *Result) text(name string) string {
 	if _, ok := derived[name]; ok {
 		if v := r.Value(name); v != 0 || !slices.ContainsFunc(optional, func(p string) bool { return strings.HasPrefix(name, p) }) {
@@ -124,7 +127,8 @@ func (r *Result) text(name string) string {
 // fields has the fields of each type of struct by their names in JSON.
 var fields sync.Map
 
-// named returns the field of a struct with a name in JSON, and whether it is omitted when it is empty.
+// named returns the field of a struct with a name in JSON, and whether it is omitted when it is
+// empty.
 func named(v reflect.Value, name string) (field reflect.Value, omitted bool) {
 	known, ok := fields.Load(v.Type())
 	if !ok {
@@ -144,7 +148,8 @@ func named(v reflect.Value, name string) (field reflect.Value, omitted bool) {
 
 func number(v float64) string { return strconv.FormatFloat(v, 'f', -1, 64) }
 
-// Condition is a setting or fact about a measurement, for text formats. Name is its field name in the result line.
+// Condition is a setting or fact about a measurement, for text formats. Name is its field name in
+// the result line.
 type Condition struct{ Name, Value string }
 
 // known returns the fields with these names, without empty and unknown ones, on one line each.
@@ -175,8 +180,9 @@ func (r *Result) Conditions() []Condition {
 		" machine.os machine.arch machine.cpu machine.cores machine.cpu_limit machine.memory_bytes machine.kernel machine.filesystem started")
 }
 
-// columns of CSV are fields of the line and derived figures, with another name before a "=" where the unit or more would be missing. New columns go at the end:
-// spreadsheets find columns by position.
+// columns of CSV are fields of the line and derived figures, with another name before a "=" where
+// the unit or more would be missing. New columns go at the end: spreadsheets find columns by
+// position.
 var columns = strings.Fields(`run profile target round started version commit modified library nodes groups clients inflight batch payload_bytes
 	rate_put_per_s=rate arrivals store wal_backend net processes connect read_ratio read event duration_s ops errors put_per_s
 	latency_mean_us=latency_us.mean latency_p50_us=latency_us.p50 latency_p90_us=latency_us.p90 latency_p99_us=latency_us.p99
@@ -191,13 +197,16 @@ var columns = strings.Fields(`run profile target round started version commit mo
 	os=machine.os arch=machine.arch cpu=machine.cpu cores=machine.cores memory_bytes=machine.memory_bytes kernel=machine.kernel filesystem=machine.filesystem
 	of_ceiling_wake=ceiling_ratio.ceiling-wake gomaxprocs_set profiling loop_rounds_per_put loop_wakes_per_put wal_prepared_bytes snapshot_interval_bytes`)
 
-// overloadColumns follow if a result has a capacity, a deadline or a stall. The recovery is +Inf if there was none after a stall.
+// overloadColumns follow if a result has a capacity, a deadline or a stall. The recovery is +Inf if
+// there was none after a stall.
 var overloadColumns = strings.Fields(`capacity_put_per_s=capacity deadline_s attempts offered_per_s refused_per_s late_per_s applied_per_s recovery_us`)
 
-// deploymentColumns follow these if a result has a delay, several connections, embedded clients, callbacks, event loops or a way of writing.
+// deploymentColumns follow these if a result has a delay, several connections, embedded clients,
+// callbacks, event loops or a way of writing.
 var deploymentColumns = strings.Fields(`delay_s connections embedded relay_cores callbacks front_end relay_round_trip_us wal_writes`)
 
-// processorColumns follow these if a result has goroutines that compute, the processor time of its leader, or cores that were kept awake.
+// processorColumns follow these if a result has goroutines that compute, the processor time of its
+// leader, or cores that were kept awake.
 var processorColumns = strings.Fields(`compute_s leader_cpu_us_per_put follower_cpu_us_per_put awake`)
 
 // forwardColumns follow these if a result has writes at a follower or at any node.
@@ -246,7 +255,8 @@ var optionalColumns = []struct {
 	{[]string{"side"}, func(r Result) bool { return r.Side != "" }},
 }
 
-// columnsFor returns all columns up to the last that a result needs, so that each keeps its position.
+// columnsFor returns all columns up to the last that a result needs, so that each keeps its
+// position.
 func columnsFor(results []Result) []string {
 	all, needed := slices.Clone(columns), len(columns)
 	for _, set := range optionalColumns {
@@ -274,7 +284,8 @@ func csvLines(all []string, results []Result) [][]string {
 	return lines
 }
 
-// cell puts an apostrophe before text that a spreadsheet would read as a formula, as a user would type it.
+// cell puts an apostrophe before text that a spreadsheet would read as a formula, as a user would
+// type it.
 func cell(text string) string {
 	if text == "" || !strings.Contains("=+-@", text[:1]) {
 		return text

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestEverySettingIsExported: results that differ in a setting also differ in their conditions, benchmark names and CSV.
+// TestEverySettingIsExported: results that differ in a setting also differ in their conditions,
+// benchmark names and CSV.
 func TestEverySettingIsExported(t *testing.T) {
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Key]()) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")

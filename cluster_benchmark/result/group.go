@@ -32,7 +32,8 @@ func Groups(results []Result) []Group {
 	return groups
 }
 
-// Value returns a figure by its name, as [Result.Value] does: the median over the rounds that have it, and of maxima the greatest.
+// Value returns a figure by its name, as [Result.Value] does: the median over the rounds that have
+// it, and of maxima the greatest.
 func (g *Group) Value(name string) float64 {
 	var values []float64
 	for i := range g.Rounds {
@@ -54,7 +55,8 @@ func (g *Group) OK() bool {
 	return !slices.ContainsFunc(g.Rounds, func(r Result) bool { return !r.OK() })
 }
 
-// Median returns the middle value, or the mean of the middle two. It sorts the slice, which must not be empty.
+// Median returns the middle value, or the mean of the middle two. It sorts the slice, which must
+// not be empty.
 func Median(values []float64) float64 {
 	slices.Sort(values)
 	middle := len(values) / 2
@@ -64,8 +66,8 @@ func Median(values []float64) float64 {
 	return (values[middle-1] + values[middle]) / 2
 }
 
-// Once removes duplicate results, as in concatenated files: a round that counted twice would make differences look more
-// certain than they are.
+// Once removes duplicate results, as in concatenated files: a round that counted twice would make
+// differences look more certain than they are.
 func Once(results []Result) (all []Result) {
 	type id struct { // run and round are not enough, since a round may measure several builds
 		run              string

@@ -12,8 +12,9 @@ import (
 // hgrmTicks is the number of lines per halving of the distance to 100 %, as in the Java tools.
 const hgrmTicks = 5
 
-// WriteHGRM writes the percentile distribution of a result's latency as text, in microseconds. Comments
-// follow, which plotters skip: the unit, the usual percentiles that no row has, and the conditions.
+// WriteHGRM writes the percentile distribution of a result's latency as text, in microseconds.
+// Comments follow, which plotters skip: the unit, the usual percentiles that no row has, and the
+// conditions.
 func WriteHGRM(w io.Writer, r *Result) error {
 	var text bytes.Buffer // no error before the end
 	h := Decode(r.Histogram)
@@ -29,9 +30,10 @@ func WriteHGRM(w io.Writer, r *Result) error {
 	return err
 }
 
-// WriteHLog writes the latencies of a result's series as an HdrHistogram log, in nanoseconds, below its unit and
-// conditions as comments. The intervals add up to the result's histogram: writes answered after the measured time form an extra interval at
-// the end. If no interval has a histogram, the log has a single interval.
+// WriteHLog writes the latencies of a result's series as an HdrHistogram log, in nanoseconds, below
+// its unit and conditions as comments. The intervals add up to the result's histogram: writes
+// answered after the measured time form an extra interval at the end. If no interval has a
+// histogram, the log has a single interval.
 func WriteHLog(w io.Writer, r *Result) error {
 	var text bytes.Buffer
 	log := hdrhistogram.NewHistogramLogWriter(&text)
@@ -63,8 +65,9 @@ type loggedInterval struct {
 	histogram *hdrhistogram.Histogram
 }
 
-// logged returns the series' intervals with their histograms, empty if nothing was answered, and one more for the remaining
-// writes. If no interval has a histogram, it returns the whole result as one interval.
+// logged returns the series' intervals with their histograms, empty if nothing was answered, and
+// one more for the remaining writes. If no interval has a histogram, it returns the whole result as
+// one interval.
 func (r *Result) logged() (list []loggedInterval) {
 	any, from, rest := false, time.Duration(0), Decode(r.Histogram).Export()
 	for i := range r.Series {

@@ -120,8 +120,8 @@ func TestHLog(t *testing.T) {
 	}
 }
 
-// TestHLogHoldsWhatWasAnsweredLater: writes outstanding at the end of the measured time form an extra interval, so that the
-// log shows a stall there just as the whole histogram does.
+// TestHLogHoldsWhatWasAnsweredLater: writes outstanding at the end of the measured time form an
+// extra interval, so that the log shows a stall there just as the whole histogram does.
 func TestHLogHoldsWhatWasAnsweredLater(t *testing.T) {
 	r := sample()
 	r.Duration = 10

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 )
 
-// Encode returns the base64 of HdrHistogram's V2 compressed encoding, which its readers in every language accept; "" for nil.
+// Encode returns the base64 of HdrHistogram's V2 compressed encoding, which its readers in every
+// language accept; "" for nil.
 func Encode(h *hdrhistogram.Histogram) string {
 	if h == nil {
 		return ""
@@ -74,8 +75,8 @@ func Merged(rounds []Result, of func(*Result) string) (all *hdrhistogram.Histogr
 	return all
 }
 
-// ValueAt returns the given percentile of a histogram, or 0 if it is empty. It rounds the rank up, as [WriteHGRM] does: with
-// the nearest rank, p99 of 120 values would cover only 98.3 % of them.
+// ValueAt returns the given percentile of a histogram, or 0 if it is empty. It rounds the rank up,
+// as [WriteHGRM] does: with the nearest rank, p99 of 120 values would cover only 98.3 % of them.
 func ValueAt(h *hdrhistogram.Histogram, percentile float64) int64 {
 	n := float64(h.TotalCount())
 	if n == 0 {

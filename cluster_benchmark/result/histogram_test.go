@@ -11,7 +11,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// TestHistogramInTheLine: a histogram survives the round trip value by value, and any HdrHistogram reader can read it.
+// TestHistogramInTheLine: a histogram survives the round trip value by value, and any HdrHistogram
+// reader can read it.
 func TestHistogramInTheLine(t *testing.T) {
 	h := hdrhistogram.New(1, int64(time.Hour), 3)
 	for i := range int64(10_000) {

@@ -14,9 +14,11 @@ import (
 // HdrHistogram's formats have no place for faults or batches, so files state them in comments,
 // which its tools skip. A comment that begins otherwise is free text.
 var (
-	// faultComment captures the start, on the clock of the log's intervals, the length and the name.
+	// faultComment captures the start, on the clock of the log's intervals, the length and the
+	// name.
 	faultComment = regexp.MustCompile(`^[\s"]*#\s*fault: at (\d{1,12}(?:\.\d+)?) s for (\d{1,12}(?:\.\d+)?) s: (\S.{0,99})`)
-	// batchComment says that the file repeats the latency of each request, once for each of its items.
+	// batchComment says that the file repeats the latency of each request, once for each of its
+	// items.
 	batchComment = regexp.MustCompile(`#\s*values per request: ` + statedNumber)
 	suiteBatch   = regexp.MustCompile(`# batch: ` + statedNumber)
 )

@@ -149,7 +149,8 @@ func (h *Histogram) findLogFailures(lines []string) {
 	}
 }
 
-// readErrorTotal reads the last total of errors. Earlier ones are progress reports, or of a warm-up.
+// readErrorTotal reads the last total of errors. Earlier ones are progress reports, or of a
+// warm-up.
 func (h *Histogram) readErrorTotal(lines []string) {
 	for _, line := range slices.Backward(lines) {
 		total := errorTotal.FindStringSubmatch(line)

@@ -10,17 +10,19 @@ import (
 	"io"
 )
 
-// HdrHistogram's encodings V0 and V1, as in older logs of YCSB and jHiccup, have the same buckets as
-// V2. They differ in their headers, and in having a word of fixed size for each count.
+// HdrHistogram's encodings V0 and V1, as in older logs of YCSB and jHiccup, have the same buckets
+// as V2. They differ in their headers, and in having a word of fixed size for each count.
 
-// A cookie begins each encoding, and the compressed wrapping around it. Bits 4 to 7 are the size of a word.
+// A cookie begins each encoding, and the compressed wrapping around it. Bits 4 to 7 are the size of
+// a word.
 const (
 	cookieV0, cookieV1, cookieV2 = 0x1c849308, 0x1c849301, 0x1c849313
 	cookieCompressedV2           = 0x1c849314
 	cookieWordBits               = 0xf0
 )
 
-// oldBytesMax bounds a decompressed histogram. One with five digits over the range of an int64 has 50 MiB.
+// oldBytesMax bounds a decompressed histogram. One with five digits over the range of an int64 has
+// 50 MiB.
 const oldBytesMax = 64 << 20
 
 // headerV1 is also the header of V2.

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// statedNumber captures a number with commas between thousands, or else one with either decimal mark.
+// statedNumber captures a number with commas between thousands, or else one with either decimal
+// mark.
 const statedNumber = `(?:([1-9]\d{0,2}(?:,\d{3}){1,4}(?:\.\d+)?)|(\d{1,15}(?:[.,]\d+)?))(?:[\s"]|$)`
 
 var (

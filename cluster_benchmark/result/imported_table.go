@@ -16,7 +16,8 @@ import (
 
 // Lines of a percentile table. A logger may have put a prefix before each.
 var (
-	// tableHeader captures the prefix, the unit as in "Value(ms)", and the separator if the table is CSV.
+	// tableHeader captures the prefix, the unit as in "Value(ms)", and the separator if the table
+	// is CSV.
 	tableHeader = regexp.MustCompile(`^(.*?)"?\bValue(?:\s*[(\[]([^)\]]*)[)\]])?"?\s*([,;]?)\s*"?Percentile"?[\s,;]+"?TotalCount`)
 	tableMean   = regexp.MustCompile(`#\[Mean\s*=\s*(\d+(?:[.,]\d+)?)`)
 	tableTotal  = regexp.MustCompile(`#\[Max\s*=.*Total count\s*=\s*(\d+)\s*\]`)

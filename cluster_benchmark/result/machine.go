@@ -21,7 +21,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/cgroup"
 )
 
-// Machine describes the machine that ran the measurement. Values that the system does not report are "unknown" or 0.
+// Machine describes the machine that ran the measurement. Values that the system does not report
+// are "unknown" or 0.
 type Machine struct {
 	OS         string `json:"os"`   // GOOS: linux
 	Arch       string `json:"arch"` // GOARCH: amd64
@@ -42,8 +43,8 @@ func (m Machine) Limit() string {
 	return fmt.Sprintf(" with a CPU limit of %.4g", m.CPULimit)
 }
 
-// Kind identifies machines with comparable figures by system, architecture, CPU and number of cores. It is usable as a folder
-// name.
+// Kind identifies machines with comparable figures by system, architecture, CPU and number of
+// cores. It is usable as a folder name.
 func (m Machine) Kind() string {
 	words := strings.FieldsFunc(strings.ToLower(strings.Join([]string{m.OS, m.Arch, m.CPU}, " ")), func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < '0' || r > '9')
@@ -67,7 +68,8 @@ func ThisMachine(dir string) Machine {
 	return m
 }
 
-// filesystem returns the type of the mount that contains dir: the one with the longest matching path.
+// filesystem returns the type of the mount that contains dir: the one with the longest matching
+// path.
 func filesystem(dir string) string {
 	if dir == "" {
 		return "none"
@@ -156,13 +158,14 @@ func (u Usage) Sub(before Usage) Usage {
 	return Usage{CPU: u.CPU - before.CPU, Alloc: u.Alloc - before.Alloc, Waits: u.Waits.Sub(before.Waits)}
 }
 
-// ResetPeak resets the peak of resident memory on Linux (proc(5), clear_refs). An older kernel or a sandbox may refuse this; the peak is then
-// that of the process.
+// ResetPeak resets the peak of resident memory on Linux (proc(5), clear_refs). An older kernel or a
+// sandbox may refuse this; the peak is then that of the process.
 func ResetPeak() { _ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) }
 
 var highWaterMark = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 
-// Peak returns the peak of resident memory in bytes since [ResetPeak] or, on systems other than Linux, the memory at present.
+// Peak returns the peak of resident memory in bytes since [ResetPeak] or, on systems other than
+// Linux, the memory at present.
 func Peak() (uint64, error) {
 	if status, err := os.ReadFile("/proc/self/status"); err == nil {
 		if found := highWaterMark.FindSubmatch(status); found != nil {

@@ -15,7 +15,8 @@ type Node struct {
 	Build      Build   `json:"build"`
 	GOMAXPROCS int     `json:"gomaxprocs,omitempty"`
 	GOGC       int     `json:"gogc,omitempty"`
-	// CPU is the processor time of its process in seconds, as in a [Result]; nil if it was restarted or did not answer.
+	// CPU is the processor time of its process in seconds, as in a [Result]; nil if it was
+	// restarted or did not answer.
 	CPU *float64 `json:"cpu_s,omitempty"`
 	// Host is its machine's name in --hosts. The next five fields are set only with it.
 	Host string `json:"host,omitempty"`
@@ -25,7 +26,8 @@ type Node struct {
 	Others *float64 `json:"others_cores,omitempty"`
 	// Pauses has those of its machine; nil if they could not be measured.
 	Pauses *Pauses `json:"pauses,omitempty"`
-	// RoundTrip, from the first host, and Sync are medians in microseconds, from just before the round.
+	// RoundTrip, from the first host, and Sync are medians in microseconds, from just before the
+	// round.
 	RoundTrip float64 `json:"round_trip_us,omitempty"`
 	Sync      float64 `json:"sync_us,omitempty"`
 	// Library, Configuration and WALBackend are as in a [Result].

@@ -6,21 +6,25 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// Overload has the outcomes of writes whose callers have a deadline. A write counts once, however many attempts it had: as offered if it
-// was due in the measured time, and with its outcome if it ended in that time. The outcomes therefore add up to Offered only if as many
-// writes were outstanding at the end as at the start.
+// Overload has the outcomes of writes whose callers have a deadline. A write counts once, however
+// many attempts it had: as offered if it was due in the measured time, and with its outcome if it
+// ended in that time. The outcomes therefore add up to Offered only if as many writes were
+// outstanding at the end as at the start.
 type Overload struct {
 	Offered uint64 `json:"offered"`
-	// Answered counts writes with an attempt that succeeded within its deadline. It equals the result's Ops, and the result's latencies are
-	// those of these writes, from when they were due.
+	// Answered counts writes with an attempt that succeeded within its deadline. It equals the
+	// result's Ops, and the result's latencies are those of these writes, from when they were due.
 	Answered uint64 `json:"answered"`
-	// Refused counts writes that certainly were not applied, as the errors of all their attempts say. The safety check verifies that.
+	// Refused counts writes that certainly were not applied, as the errors of all their attempts
+	// say. The safety check verifies that.
 	Refused uint64 `json:"refused"`
-	// Late counts the other writes: an attempt ended with an unknown outcome, usually at its deadline, or succeeded after it.
+	// Late counts the other writes: an attempt ended with an unknown outcome, usually at its
+	// deadline, or succeeded after it.
 	Late uint64 `json:"late"`
 	// Calls counts the attempts that were passed to the target.
 	Calls uint64 `json:"calls"`
-	// Applied counts the entries that a node applied, averaged over the nodes. Those beyond Answered were work for callers who had left.
+	// Applied counts the entries that a node applied, averaged over the nodes. Those beyond
+	// Answered were work for callers who had left.
 	Applied uint64 `json:"applied"`
 	// RefusedAfter is the time from when a refused write was due until its caller gave up.
 	RefusedAfter Latency `json:"refused_after_us"`
@@ -45,8 +49,9 @@ const (
 	fullSeconds = 1.0
 )
 
-// setRecovery sets the recovery time of a stall: from its end to the end of the first interval from which the full rate is answered, in that
-// interval, in the second that begins with it, and in the rest of the measured time. A burst of answers before a collapse is thus no recovery.
+// setRecovery sets the recovery time of a stall: from its end to the end of the first interval from
+// which the full rate is answered, in that interval, in the second that begins with it, and in the
+// rest of the measured time. A burst of answers before a collapse is thus no recovery.
 func (r *Result) setRecovery(e *Event) {
 	e.Recovery = 0
 	for i, p := range r.Series {
@@ -69,8 +74,8 @@ func (r *Result) begin(interval int) float64 {
 	return r.Series[interval-1].End
 }
 
-// full reports whether the full rate was answered from an interval until a time. The full rate is the offered one, or in a closed loop that
-// before the event, and at most the capacity.
+// full reports whether the full rate was answered from an interval until a time. The full rate is
+// the offered one, or in a closed loop that before the event, and at most the capacity.
 func (r *Result) full(e *Event, from int, until float64) bool {
 	var answered, offered, seconds float64
 	for i := from; i < len(r.Series) && r.begin(i) < until-1e-9; i++ {
@@ -90,8 +95,9 @@ func (r *Result) full(e *Event, from int, until float64) bool {
 	return answered > 0 && answered >= fullPart*offered
 }
 
-// recoveryMicros returns [Result.Recovery] in microseconds. After a stall without recovery it is infinite, so that medians, comparisons and
-// limits take it for the worst result instead of a missing one.
+// recoveryMicros returns [Result.Recovery] in microseconds. After a stall without recovery it is
+// infinite, so that medians, comparisons and limits take it for the worst result instead of a
+// missing one.
 func (r *Result) recoveryMicros() float64 {
 	if r.Event == setting.EventStall && r.Recovery() == 0 && !r.Interrupted {
 		return math.Inf(1)

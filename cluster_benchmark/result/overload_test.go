@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// stalled returns a result with 100 writes offered in each half second, and a stall from 1 s to 2 s. after has the answers from then on.
+// stalled returns a result with 100 writes offered in each half second, and a stall from 1 s to 2
+// s. after has the answers from then on.
 func stalled(after ...uint64) *Result {
 	r := &Result{
 		Key:      Key{Rate: 200, Capacity: 400, Deadline: setting.Seconds(1500 * time.Millisecond), Attempts: 3, Event: setting.EventStall},

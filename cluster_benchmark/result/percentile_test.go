@@ -7,7 +7,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// TestValueAt: a percentile is the lowest value that covers enough of the values, however few there are.
+// TestValueAt: a percentile is the lowest value that covers enough of the values, however few there
+// are.
 func TestValueAt(t *testing.T) {
 	for _, n := range []int64{1, 2, 6, 10, 99, 100, 101, 120, 1000, 1999} {
 		h := hdrhistogram.New(1, 10_000, 5)

@@ -13,8 +13,8 @@ import (
 // NewRun returns a unique name for a run, for the Run field of its results.
 func NewRun() string { return rand.Text() }
 
-// Pairs returns the results of two sides that were measured in the same round of the same run: of[i] beside to[i].
-// Both are empty for separate runs.
+// Pairs returns the results of two sides that were measured in the same round of the same run:
+// of[i] beside to[i]. Both are empty for separate runs.
 func Pairs(allOf, allTo []Result) (of, to []Result) {
 	type key struct {
 		run   string
@@ -35,10 +35,10 @@ func Pairs(allOf, allTo []Result) (of, to []Result) {
 	return of, to
 }
 
-// MedianRatio returns the ratio of a figure between two sides, or false if there is no finite one. The suite uses
-// it for every ratio over several rounds. It is the median of the ratios within each round, because a disturbance
-// that outlasts a round affects both sides. Separate runs share no rounds, so they get the ratio of their medians.
-// Each side must have at least one round.
+// MedianRatio returns the ratio of a figure between two sides, or false if there is no finite one.
+// The suite uses it for every ratio over several rounds. It is the median of the ratios within each
+// round, because a disturbance that outlasts a round affects both sides. Separate runs share no
+// rounds, so they get the ratio of their medians. Each side must have at least one round.
 func MedianRatio(of, to []Result, figure func(*Result) float64) (value float64, ok bool) {
 	var ratios []float64
 	if pairedOf, pairedTo := Pairs(of, to); len(pairedOf) > 0 {
@@ -65,17 +65,18 @@ func medianOf(rounds []Result, figure func(*Result) float64) float64 {
 	return Median(values)
 }
 
-// binds reports whether a ceiling is a hard limit. [setting.CeilingNet] is not: it has one round trip at a time, and an engine
-// can have more.
+// binds reports whether a ceiling is a hard limit. [setting.CeilingNet] is not: it has one round
+// trip at a time, and an engine can have more.
 func binds(ceiling, store string) bool {
 	return ceiling == setting.CeilingHandoff || ceiling == setting.CeilingWake || ceiling == setting.CeilingDisk && store == setting.StoreWAL
 }
 
-// ceilingDisturbed ends Invalid in the results of versions before 0.7, for a target above a ceiling.
+// ceilingDisturbed ends Invalid in the results of versions before 0.7, for a target above a
+// ceiling.
 const ceilingDisturbed = "the ceiling is built badly, or was disturbed"
 
-// SetCeilings sets each target's ratio to the ceilings of the same scenario and round. It skips fixed
-// rates, at which all targets do the same.
+// SetCeilings sets each target's ratio to the ceilings of the same scenario and round. It skips
+// fixed rates, at which all targets do the same.
 func SetCeilings(round []Result) {
 	for i := range round {
 		r := &round[i]

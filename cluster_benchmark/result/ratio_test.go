@@ -42,8 +42,9 @@ func TestMedianRatio(t *testing.T) {
 	}
 }
 
-// TestDisturbedCeiling: a target above its ceiling in a few rounds means that the ceiling was disturbed; else it is wrong.
-// TestOldResultAboveACeilingIsValid: versions before 0.7 wrote it as invalid.
+// TestDisturbedCeiling: a target above its ceiling in a few rounds means that the ceiling was
+// disturbed; else it is wrong. TestOldResultAboveACeilingIsValid: versions before 0.7 wrote it as
+// invalid.
 func TestOldResultAboveACeilingIsValid(t *testing.T) {
 	round := slices.Concat(measured("x", "millrace", 1000), measured("x", "ceiling-handoff", 500), measured("x", "ceiling-wake", 2000))
 	SetCeilings(round)

@@ -9,7 +9,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// TestReadsInTheLine: the line has the reads with their histogram, and the kind of read is part of the key.
+// TestReadsInTheLine: the line has the reads with their histogram, and the kind of read is part of
+// the key.
 func TestReadsInTheLine(t *testing.T) {
 	h := hdrhistogram.New(1, int64(time.Hour), 3)
 	for i := range int64(1000) {

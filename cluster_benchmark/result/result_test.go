@@ -105,7 +105,8 @@ func TestFieldsThatAreThereOnlyWhenTheySaySomething(t *testing.T) {
 	}
 }
 
-// TestRatesAreByTheirOwnTime: resource counts are divided by the time between their readings, not by the measured time.
+// TestRatesAreByTheirOwnTime: resource counts are divided by the time between their readings, not
+// by the measured time.
 func TestRatesAreByTheirOwnTime(t *testing.T) {
 	r := sample()
 	r.Duration, r.Counted, r.WALSyncs, r.CPU = 10, 12, 2400, 18
@@ -216,7 +217,8 @@ func TestReadFile(t *testing.T) {
 	}
 }
 
-// TestResultsAsToolsPrintThem: a file reformatted by jq, editors or shells still has the same results.
+// TestResultsAsToolsPrintThem: a file reformatted by jq, editors or shells still has the same
+// results.
 func TestResultsAsToolsPrintThem(t *testing.T) {
 	first, second := sample(), sample()
 	second.Round = 2
@@ -251,7 +253,8 @@ func TestResultsAsToolsPrintThem(t *testing.T) {
 		if form != "without the last end of line" {
 			continue
 		}
-		// A file cut off within the second result is refused with an error that names it; the first is not returned alone.
+		// A file cut off within the second result is refused with an error that names it; the first
+		// is not returned alone.
 		for _, at := range []int{len(text) - 1, len(text) * 3 / 4, len(text)/2 + 10} {
 			if err := os.Truncate(name, int64(at)); err != nil {
 				t.Fatal(err)
@@ -348,7 +351,8 @@ func TestUsage(t *testing.T) {
 	_ = keep
 }
 
-// TestGreatestOfAllRounds: the maximum latency of a scenario is the highest of all rounds, for reads and stages as well.
+// TestGreatestOfAllRounds: the maximum latency of a scenario is the highest of all rounds, for
+// reads and stages as well.
 func TestGreatestOfAllRounds(t *testing.T) {
 	g := Group{}
 	for _, v := range []float64{3, 900, 1} {
@@ -362,8 +366,8 @@ func TestGreatestOfAllRounds(t *testing.T) {
 	}
 }
 
-// TestCompressedFile: results can be compressed with gzip or zstd, whatever the file name. A truncated file is refused, not
-// read as a shorter list.
+// TestCompressedFile: results can be compressed with gzip or zstd, whatever the file name. A
+// truncated file is refused, not read as a shorter list.
 func TestCompressedFile(t *testing.T) {
 	var lines, gzipped, zipped bytes.Buffer
 	for round := range 3 {

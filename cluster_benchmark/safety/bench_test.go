@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// What it costs to check a run. The metric heap-B/op is what the history itself takes, for each operation.
+// What it costs to check a run. The metric heap-B/op is what the history itself takes, for each
+// operation.
 func BenchmarkAppends(b *testing.B) {
 	const appends, clients = 10_000_000, 64
 	before := heap()

@@ -22,7 +22,8 @@ type Book struct {
 	unplaced   Serials // writes acknowledged without a position; see [Append]
 }
 
-// NewBook returns the book of the client with this number, counted from 0, for payloads of the given size in bytes.
+// NewBook returns the book of the client with this number, counted from 0, for payloads of the
+// given size in bytes.
 func NewBook(client int, payload int) Book {
 	return Book{client: uint64(client), identified: payload >= IdentityBytes}
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// history is what happened in a run, before it is told to books and machines: tests break it in between.
+// history is what happened in a run, before it is told to books and machines: tests break it in
+// between.
 type history struct {
 	payload int
 	books   []*Book
@@ -118,7 +119,8 @@ func TestGoodHistories(t *testing.T) {
 type breaking struct {
 	name  string
 	apply func(log []pipeline.Entry) []pipeline.Entry
-	// everywhere: what is found when all replicas are broken the same way; empty where that can't be told.
+	// everywhere: what is found when all replicas are broken the same way; empty where that can't
+	// be told.
 	everywhere string
 	// small: the same with payloads too small for an identity.
 	small string
@@ -283,8 +285,9 @@ func TestNothingAcknowledgedProvesNothing(t *testing.T) {
 	}
 }
 
-// TestUnfinished: a replica that is behind because the run did not finish has lost nothing, but nothing is proven
-// either. What no replica has is lost all the same, and what must not be there stays wrong.
+// TestUnfinished: a replica that is behind because the run did not finish has lost nothing, but
+// nothing is proven either. What no replica has is lost all the same, and what must not be there
+// stays wrong.
 func TestUnfinished(t *testing.T) {
 	stuck := []string{"node 2 stopped"}
 	behind := func(payload int, nodes ...int) *history {
@@ -339,7 +342,8 @@ func TestReasonsAreBounded(t *testing.T) {
 	}
 }
 
-// TestMixTellsNeighboursApart: log ids that differ in one field by a little must not share a mix, nor sums of two.
+// TestMixTellsNeighboursApart: log ids that differ in one field by a little must not share a mix,
+// nor sums of two.
 func TestMixTellsNeighboursApart(t *testing.T) {
 	seen := map[uint64]codec.LogID{}
 	for term := range codec.Term(8) {

@@ -12,10 +12,11 @@
 //
 // # What is checked
 //
-//   - Every replica applied entries in ascending order, none twice, and all ended at the same index.
+//   - Every replica applied entries in ascending order, none twice, and all ended at the same
+//     index.
 //   - acknowledged <= applied <= acknowledged + unknown, on each replica.
-//   - Each acknowledged write is found by its identity (client, serial), the first 16 bytes of its payload. No write is applied twice,
-//     and none that was refused or never issued.
+//   - Each acknowledged write is found by its identity (client, serial), the first 16 bytes of its
+//     payload. No write is applied twice, and none that was refused or never issued.
 //   - Each answer has the log ID at which its write was applied. To check this, hashes of (log ID,
 //     client, serial) are summed over all answers and over all applied entries, and the sums must
 //     match. Writes of less than 16 bytes have no identity, so only their log IDs go into the sums.
@@ -46,13 +47,17 @@
 //
 // # Decisions
 //
-//   - "Lost" and "not proven" are different verdicts. If a run did not finish (unanswered writes, a stopped node), a replica that is behind
-//     another has lost nothing, but the run is not ok either. An acknowledged write that no replica has is lost. A run without
-//     acknowledged writes proves nothing.
-//   - The writes of a client are kept as ranges of serials: a few bytes per client for a run of any length, and one comparison per write.
-//   - With payloads below 16 bytes, an applied write with an unknown outcome looks like an acknowledged one. The verdict is then "not proven".
-//     That happens only if a leader is lost during the run.
-//   - The mix and the hash are not cryptographic: they find mistakes, not forgeries. The chance to miss a mistake is 2^-64.
+//   - "Lost" and "not proven" are different verdicts. If a run did not finish (unanswered writes, a
+//     stopped node), a replica that is behind another has lost nothing, but the run is not ok
+//     either. An acknowledged write that no replica has is lost. A run without acknowledged writes
+//     proves nothing.
+//   - The writes of a client are kept as ranges of serials: a few bytes per client for a run of any
+//     length, and one comparison per write.
+//   - With payloads below 16 bytes, an applied write with an unknown outcome looks like an
+//     acknowledged one. The verdict is then "not proven". That happens only if a leader is lost
+//     during the run.
+//   - The mix and the hash are not cryptographic: they find mistakes, not forgeries. The chance to
+//     miss a mistake is 2^-64.
 //
 // # Reading order
 //

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestMachineTravels: a machine that was restored from a snapshot, ballast or not, is taken by Check as the one it was, and nothing else is.
+// TestMachineTravels: a machine that was restored from a snapshot, ballast or not, is taken by
+// Check as the one it was, and nothing else is.
 func TestMachineTravels(t *testing.T) {
 	m, book, data := NewMachine(0, 0), NewBook(2, 16), make([]byte, 16)
 	run := Run{1, 2, 3}
@@ -51,7 +52,8 @@ func TestMachineTravels(t *testing.T) {
 	}
 }
 
-// TestCheckWithoutAReplica: a replica that could not be looked at is said, and the others are checked all the same.
+// TestCheckWithoutAReplica: a replica that could not be looked at is said, and the others are
+// checked all the same.
 func TestCheckWithoutAReplica(t *testing.T) {
 	book := NewBook(0, 16)
 	data := make([]byte, 16)

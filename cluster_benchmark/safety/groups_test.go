@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestGroups: each group is checked by itself. Log ids repeat between groups, so that entries in the wrong group must be found by their
-// clients.
+// TestGroups: each group is checked by itself. Log ids repeat between groups, so that entries in
+// the wrong group must be found by their clients.
 func TestGroups(t *testing.T) {
 	const groups, nodes, clients, puts = 3, 2, 7, 4
 	for _, c := range []struct {
@@ -66,7 +66,8 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestGroupsWithoutClients are no reason to doubt the others. A run without any write proves nothing.
+// TestGroupsWithoutClients are no reason to doubt the others. A run without any write proves
+// nothing.
 func TestGroupsWithoutClients(t *testing.T) {
 	book := NewBook(0, 16)
 	busy, idle := NewGroupMachine(1, 16, 0, 2), NewGroupMachine(1, 16, 1, 2)

@@ -202,8 +202,8 @@ func (v *Findings) Add(other Findings, name string) {
 	v.StaleReads.join(other.StaleReads)
 }
 
-// UnknownShareMax is the part of the appends that may have an unknown outcome. Above it, too many results are possible for the checks to mean
-// anything.
+// UnknownShareMax is the part of the appends that may have an unknown outcome. Above it, too many
+// results are possible for the checks to mean anything.
 const UnknownShareMax = 0.1
 
 // Count has the number of calls with each outcome.

@@ -56,15 +56,17 @@ func TestPlantedFaultsAreFound(t *testing.T) {
 	}
 }
 
-// call is a call on a list, as porcupine sees it: an append with its place, 0 for one that nobody was told, or a read of the length.
+// call is a call on a list, as porcupine sees it: an append with its place, 0 for one that nobody
+// was told, or a read of the length.
 type call struct {
 	append bool
 	value  uint64
 	length uint32
 }
 
-// TestVerdictIsThatOfPorcupine compares the verdict on small random histories, most of them wrong, with that of an independent checker, which
-// knows nothing of places or lengths but searches for an order.
+// TestVerdictIsThatOfPorcupine compares the verdict on small random histories, most of them wrong,
+// with that of an independent checker, which knows nothing of places or lengths but searches for an
+// order.
 func TestVerdictIsThatOfPorcupine(t *testing.T) {
 	seen := map[porcupine.CheckResult]int{}
 	for seed := range uint64(20_000) {
@@ -120,7 +122,8 @@ func TestVerdictIsThatOfPorcupine(t *testing.T) {
 		}, all, 0)
 		seen[want]++
 		v := h.Check([]State{{Node: 1, List: list}})
-		// A length that was read before an append began can include it only if nobody was told its place.
+		// A length that was read before an append began can include it only if nobody was told its
+		// place.
 		if ok := len(v.Faults) == 0; ok != (want == porcupine.Ok) && (told || !ok) {
 			t.Fatalf("seed %d: porcupine says %v of %+v, the verdict is %+v", seed, want, all, v)
 		}
@@ -158,7 +161,8 @@ func TestNoProof(t *testing.T) {
 	}
 }
 
-// TestListsOnlyGrow: who calls after somebody was told how long a list is finds it as long, and stands behind that.
+// TestListsOnlyGrow: who calls after somebody was told how long a list is finds it as long, and
+// stands behind that.
 func TestListsOnlyGrow(t *testing.T) {
 	for name, c := range map[string]struct {
 		read   Read
@@ -207,7 +211,8 @@ func TestStatesOnTheWay(t *testing.T) {
 	}
 }
 
-// TestAdd: the verdict on several histories counts the calls of all, and says whose each finding is.
+// TestAdd: the verdict on several histories counts the calls of all, and says whose each finding
+// is.
 func TestAdd(t *testing.T) {
 	var all Findings
 	all.Add(Findings{Reads: Count{1, 2, 3}}, "")

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestWrongLists: histories that are known to be wrong are found, beside appends with an unknown outcome, and a right one passes.
+// TestWrongLists: histories that are known to be wrong are found, beside appends with an unknown
+// outcome, and a right one passes.
 func TestWrongLists(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(values []uint64) []uint64

@@ -16,13 +16,15 @@ const (
 	sliceTime = 5 * time.Millisecond
 )
 
-// pace makes a [Machine] slow. It sleeps instead of computing, so that the capacity does not depend on the processors.
+// pace makes a [Machine] slow. It sleeps instead of computing, so that the capacity does not depend
+// on the processors.
 //
 // Owner: only the goroutine that applies entries uses owed. Any goroutine may stall or release the
 // machine.
 type pace struct {
 	cost time.Duration // simulated time per entry; 0 for no limit
-	// owed is the cost that has not been slept yet. It is negative after oversleeping. Idle time earns no credit.
+	// owed is the cost that has not been slept yet. It is negative after oversleeping. Idle time
+	// earns no credit.
 	owed     time.Duration
 	resumeAt atomic.Pointer[time.Time] // end of a pending stall; nil for none
 	released chan struct{}             // closed when throttling is turned off
@@ -46,7 +48,8 @@ func (m *Machine) Throttled() bool { return m.pace != nil }
 // Stall makes a throttled machine apply nothing until a time. Any goroutine may call it.
 func (m *Machine) Stall(until time.Time) { m.pace.resumeAt.Store(&until) }
 
-// Release ends the limit and any stall for good, even within a batch, so that a backlog of minutes is applied at once. Any goroutine may call it.
+// Release ends the limit and any stall for good, even within a batch, so that a backlog of minutes
+// is applied at once. Any goroutine may call it.
 func (m *Machine) Release() {
 	if m.pace != nil {
 		m.pace.release()

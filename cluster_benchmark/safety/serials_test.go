@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestSerialsAgainstAMap adds serials in an order with gaps, repeats and jumps, and compares with a map.
+// TestSerialsAgainstAMap adds serials in an order with gaps, repeats and jumps, and compares with a
+// map.
 func TestSerialsAgainstAMap(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))

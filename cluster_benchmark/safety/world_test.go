@@ -24,7 +24,8 @@ const (
 // staleAge is how old a stale read may be, in steps.
 const staleAge = 40
 
-// world is a small cluster: one log, a value a time, and nodes that have applied it up to somewhere. Time passes by one a step.
+// world is a small cluster: one log, a value a time, and nodes that have applied it up to
+// somewhere. Time passes by one a step.
 type world struct {
 	*rand.Rand
 	plan    plan
@@ -49,7 +50,8 @@ type caller struct {
 	read                Read
 }
 
-// play lets clients use a world with a seed for so many steps. It returns what they saw, and the nodes' states.
+// play lets clients use a world with a seed for so many steps. It returns what they saw, and the
+// nodes' states.
 func play(p plan, seed uint64, clients, steps int) (*History, []State, *world) {
 	h, w := new(History), &world{Rand: rand.New(rand.NewPCG(seed, 0)), plan: p}
 	callers := make([]*caller, clients)

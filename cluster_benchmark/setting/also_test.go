@@ -76,7 +76,8 @@ func TestOverloadSettingsAreChecked(t *testing.T) {
 	}
 }
 
-// TestOnlyKeepsTheDefaultsOfOverload: versus passes the settings that differ as flags, which older builds don't have.
+// TestOnlyKeepsTheDefaultsOfOverload: versus passes the settings that differ as flags, which older
+// builds don't have.
 func TestOnlyKeepsTheDefaultsOfOverload(t *testing.T) {
 	p := Defaults()
 	all, _ := p.Scenarios()

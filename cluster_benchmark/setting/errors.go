@@ -22,7 +22,8 @@ func (e *ValueError) Error() string {
 	return fmt.Sprintf("%s %s: want %s", e.Setting, brief.Quote(e.Value), e.Want)
 }
 
-// InFile returns a [FileError] for an error in the settings of a file. For a [ValueError] it has the line of the setting.
+// InFile returns a [FileError] for an error in the settings of a file. For a [ValueError] it has
+// the line of the setting.
 func InFile(file string, lines map[string]int, err error) error {
 	e := &FileError{File: file, Problem: err.Error()}
 	var value *ValueError
@@ -32,7 +33,8 @@ func InFile(file string, lines map[string]int, err error) error {
 	return e
 }
 
-// FileError says what is wrong in a file, and where. All readers of files return it; the caller shows it to the user.
+// FileError says what is wrong in a file, and where. All readers of files return it; the caller
+// shows it to the user.
 type FileError struct {
 	File    string
 	Line    int // 0 where the file as a whole is meant

@@ -29,7 +29,8 @@ func ReadFile(name string, bytesMax int64) ([]byte, error) {
 	return data, err
 }
 
-// decompressed returns the content of a file that may be compressed with gzip or zstd, whatever its name, up to bytesMax bytes.
+// decompressed returns the content of a file that may be compressed with gzip or zstd, whatever its
+// name, up to bytesMax bytes.
 func decompressed(data []byte, bytesMax int64) ([]byte, error) {
 	var content io.Reader
 	var err error
@@ -57,7 +58,8 @@ func decompressed(data []byte, bytesMax int64) ([]byte, error) {
 	return data, nil
 }
 
-// ReadText reads a text file, which may be compressed. For data that is not text it returns a [FileError].
+// ReadText reads a text file, which may be compressed. For data that is not text it returns a
+// [FileError].
 func ReadText(name string, bytesMax int64) ([]byte, error) {
 	data, err := ReadFile(name, bytesMax)
 	if err == nil {
@@ -74,7 +76,8 @@ func ReadText(name string, bytesMax int64) ([]byte, error) {
 }
 
 // Text converts UTF-16 with a byte order mark to UTF-8 and all line ends to "\n". It removes all
-// marks: joined files have one at each beginning. For data that is not text it returns a [FileError].
+// marks: joined files have one at each beginning. For data that is not text it returns a
+// [FileError].
 func Text(file string, data []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if err != nil {

@@ -68,7 +68,8 @@ func TestWhatIsNoSettings(t *testing.T) {
 	}
 }
 
-// TestSyntaxErrorsNameTheirLine: the line is the one to correct, wherever it stands and however lines end.
+// TestSyntaxErrorsNameTheirLine: the line is the one to correct, wherever it stands and however
+// lines end.
 func TestSyntaxErrorsNameTheirLine(t *testing.T) {
 	for _, bad := range []string{"x:\u00a04", "x:4", "x 4", "x: [1, 2", "x: \"open", "x: a: b", "x: *nowhere", "\tx: 4", "x: [1] 2", "x: 5 %: @"} {
 		for at := range 4 {

@@ -25,7 +25,8 @@ const (
 )
 
 var (
-	// destination excludes options and the characters of a shell, since a ProxyCommand puts the name into one.
+	// destination excludes options and the characters of a shell, since a ProxyCommand puts the
+	// name into one.
 	destination = regexp.MustCompile(`^[\pL\pN_:][\pL\pN_:.@%+/-]*$`)
 	hostName    = regexp.MustCompile(`^[A-Za-z0-9_.-]*[A-Za-z][A-Za-z0-9_.-]*$`)
 )

@@ -14,9 +14,11 @@ import (
 
 // Rule is a setting, as the tags of its field in [Plan] declare it.
 type Rule struct {
-	// Name is the flag without dashes. In a profile the key has underscores for dashes; see [Rule.Key].
+	// Name is the flag without dashes. In a profile the key has underscores for dashes; see
+	// [Rule.Key].
 	Name string
-	// About describes the setting for --help, Wants the valid values, as in "integers from 1 to 15, separated by commas".
+	// About describes the setting for --help, Wants the valid values, as in "integers from 1 to 15,
+	// separated by commas".
 	About, Wants string
 	// List allows several values.
 	List bool
@@ -33,7 +35,8 @@ type Rule struct {
 	names     []string       // that a text must be one of, and the words for false and true
 }
 
-// Rules returns the settings of profiles in the order of the help text, and those that only the command with this name has.
+// Rules returns the settings of profiles in the order of the help text, and those that only the
+// command with this name has.
 func Rules(command ...string) (all []Rule) {
 	isAsked := func(name string) bool { return slices.Contains(command, name) }
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Plan]()) {
@@ -99,7 +102,8 @@ func newRule(f reflect.StructField) Rule {
 // Key returns the setting's name in a profile.
 func (r *Rule) Key() string { return strings.ReplaceAll(r.Name, "-", "_") }
 
-// Set sets the values in a plan, for all of its [Plan.Parts]. It returns a [ValueError] for an invalid one.
+// Set sets the values in a plan, for all of its [Plan.Parts]. It returns a [ValueError] for an
+// invalid one.
 func (r *Rule) Set(p *Plan, texts ...string) error {
 	text := strings.Join(texts, ",")
 	if r.List && isThousands(text) {
@@ -244,7 +248,8 @@ func readInteger(text string, units map[string]int) (int, bool) {
 	return n * units[parts[2]], err == nil
 }
 
-// Integer parses a number as in all settings: decimal, even with leading zeros. It returns false if the text is not a number.
+// Integer parses a number as in all settings: decimal, even with leading zeros. It returns false if
+// the text is not a number.
 func Integer(text string) (int, bool) { return readInteger(text, unitsOfCounts) }
 
 // thousands matches both a number with separators and a list without brackets.

@@ -33,8 +33,8 @@ type Value struct {
 // version is the directive %YAML 1.2, which the parser would refuse although it reads that version.
 var version = regexp.MustCompile(`(?m)^%YAML .*`)
 
-// YAML parses a file with one mapping and calls set for each key and value, in order. Every error is a [FileError]; an error of set
-// gets the key's line.
+// YAML parses a file with one mapping and calls set for each key and value, in order. Every error
+// is a [FileError]; an error of set gets the key's line.
 func YAML(file string, data []byte, set func(key string, v Value) error) error {
 	if len(data) > YAMLBytesMax {
 		return &FileError{File: file, Problem: (&sizeError{YAMLBytesMax}).Error() + ", want a file of settings"}
@@ -133,9 +133,9 @@ func (v Value) Text() (string, bool) {
 	return v.node.Value, v.node.Kind == yaml.ScalarNode && !v.IsNull()
 }
 
-// Name returns a scalar that names something outside of the file. It returns an error for any other value, for invalid UTF-8, for
-// typographic quotes, which YAML takes as part of the text, and for numbers with several spellings, such as 010 and 1.50: these need
-// quotes.
+// Name returns a scalar that names something outside of the file. It returns an error for any other
+// value, for invalid UTF-8, for typographic quotes, which YAML takes as part of the text, and for
+// numbers with several spellings, such as 010 and 1.50: these need quotes.
 func (v Value) Name() (string, error) {
 	text, ok := v.Text()
 	var read any
@@ -207,9 +207,11 @@ func firstBadLine(text []byte) int {
 	return 0
 }
 
-// ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of values. Other settings have their
-// defaults. A mapping under the key "also" adds the scenarios that result from changing these settings. One under "rows" has
-// such a mapping for each name, and only those scenarios are measured. file is the name for errors, profile the name of the plan. Every error is a [FileError].
+// ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of
+// values. Other settings have their defaults. A mapping under the key "also" adds the scenarios
+// that result from changing these settings. One under "rows" has such a mapping for each name, and
+// only those scenarios are measured. file is the name for errors, profile the name of the plan.
+// Every error is a [FileError].
 func ParseProfile(file, profile string, data []byte) (Plan, error) {
 	p := Defaults()
 	p.Profile = profile

@@ -15,8 +15,8 @@ const (
 	nodeBytes = 128 << 20
 )
 
-// Folder returns a directory in tmpfs with room for so many nodes, where a real disk adds nothing to
-// a sync: the preferred one if it suits, and otherwise one of this user in /dev/shm.
+// Folder returns a directory in tmpfs with room for so many nodes, where a real disk adds nothing
+// to a sync: the preferred one if it suits, and otherwise one of this user in /dev/shm.
 func Folder(preferred string, nodes int) (string, error) {
 	need := uint64(nodes) * nodeBytes
 	if freeMemory(preferred) >= need {

@@ -36,8 +36,8 @@ func Check() error {
 	})
 }
 
-// Run calls f. The processes that f's own goroutine starts have simulated disks, and must end before
-// f returns. They should keep their files in dir, a directory below [Folder].
+// Run calls f. The processes that f's own goroutine starts have simulated disks, and must end
+// before f returns. They should keep their files in dir, a directory below [Folder].
 func (d *Disks) Run(dir string, f func()) (used Usage, err error) {
 	err = onOwnThread(func() (err error) {
 		listener, err := filterThread()

@@ -32,8 +32,8 @@ const (
 	ActMend     = "mend"     // have it no more
 )
 
-// Standing is the state of a node after an [Act]. ActSlow and ActMend fill only Held; ActLook, ActReach, ActSnapshot and ActInstall fill
-// the rest.
+// Standing is the state of a node after an [Act]. ActSlow and ActMend fill only Held; ActLook,
+// ActReach, ActSnapshot and ActInstall fill the rest.
 type Standing struct {
 	Last  codec.Index                  `json:"last"`
 	Match map[codec.NodeID]codec.Index `json:"match,omitempty"` // of a leader: up to where the others have its log
@@ -47,11 +47,13 @@ type Actor struct {
 	disk *slowDisk // nil unless it may become slow
 }
 
-// ballastBytes is added to each snapshot of the snapshot event, since the benchmark's own state is small.
+// ballastBytes is added to each snapshot of the snapshot event, since the benchmark's own state is
+// small.
 const ballastBytes = 64 << 20
 
-// OpenActor opens a node that is prepared for an event, "" for none. For the snapshot event, snapshots go to the directory snapshots, created
-// when needed. Errors are those of [engine.Open], which has then closed the log.
+// OpenActor opens a node that is prepared for an event, "" for none. For the snapshot event,
+// snapshots go to the directory snapshots, created when needed. Errors are those of [engine.Open],
+// which has then closed the log.
 func OpenActor(cfg engine.Config, machine engine.StateMachine, event, snapshots string) (a Actor, err error) {
 	switch event {
 	case setting.EventSnapshot:
@@ -71,8 +73,9 @@ func OpenActor(cfg engine.Config, machine engine.StateMachine, event, snapshots 
 // Raft returns the node itself.
 func (a Actor) Raft() *engine.Raft { return a.node }
 
-// Act performs a step and returns the node's state as far as the step asks for it, since a busy node answers late. Errors come from the
-// engine or the context, or say that the node is not prepared for the step.
+// Act performs a step and returns the node's state as far as the step asks for it, since a busy
+// node answers late. Errors come from the engine or the context, or say that the node is not
+// prepared for the step.
 func (a Actor) Act(ctx context.Context, act Act) (Standing, error) {
 	var m engine.Metrics
 	var err error
@@ -111,8 +114,8 @@ func (a Actor) Act(ctx context.Context, act Act) (Standing, error) {
 // slowSync is added to each sync of a slow disk.
 const slowSync = 100 * time.Millisecond
 
-// slowDisk is the disk of a node's log, and may become slow. While the log waits with a report, it does nothing else, as during a sync; the next one
-// covers everything that was submitted meanwhile.
+// slowDisk is the disk of a node's log, and may become slow. While the log waits with a report, it
+// does nothing else, as during a sync; the next one covers everything that was submitted meanwhile.
 type slowDisk struct {
 	slow atomic.Bool
 	held atomic.Uint64 // syncs reported late

@@ -49,7 +49,8 @@ type Watch struct {
 }
 
 // NewWatch returns the watch of a node whose log is from [OpenLog]. It returns nil for a log in
-// memory without a user's workload: such batches are so short that reading the clock would slow them.
+// memory without a user's workload: such batches are so short that reading the clock would slow
+// them.
 func NewWatch(log engine.Log, groups int, workload string) *Watch {
 	w := &Watch{started: time.Now(), machines: make([]*safety.Machine, max(1, groups))}
 	if files, ok := log.(fileLog); ok {

@@ -46,8 +46,8 @@ type ceiling struct {
 	closing atomic.Bool
 	running sync.WaitGroup
 
-	// commit handles the encoded batches before they are answered; nil for ceiling-handoff. end releases what it uses; nil if there is
-	// nothing to release.
+	// commit handles the encoded batches before they are answered; nil for ceiling-handoff. end
+	// releases what it uses; nil if there is nothing to release.
 	commit func(frames [][]byte) error
 	end    func() error
 
@@ -72,8 +72,8 @@ func (c *ceiling) serve() *ceiling {
 	return c
 }
 
-// run answers all waiting writes until the intake is closed. It yields first, so that clients that are about to write can do so: that makes
-// batches of hundreds instead of a handful.
+// run answers all waiting writes until the intake is closed. It yields first, so that clients that
+// are about to write can do so: that makes batches of hundreds instead of a handful.
 func (c *ceiling) run() {
 	var batches []*pipeline.Batch
 	for last := false; !last; {
@@ -138,8 +138,8 @@ func (c *ceiling) Close() error {
 	return errors.Join(c.failure, c.end())
 }
 
-// openNet sends all waiting writes over a TCP connection to another goroutine, and answers them when that has replied: one round trip at a
-// time, without parsing.
+// openNet sends all waiting writes over a TCP connection to another goroutine, and answers them
+// when that has replied: one round trip at a time, without parsing.
 func openNet() (*ceiling, error) {
 	c, err := newCeiling()
 	if err != nil {
@@ -208,16 +208,18 @@ func echo(far net.Conn) {
 }
 
 const (
-	// diskFileBytes is the size of each preallocated file. Writing wraps around at its end: the blocks stay the same, so a sync writes no
-	// metadata.
+	// diskFileBytes is the size of each preallocated file. Writing wraps around at its end: the
+	// blocks stay the same, so a sync writes no metadata.
 	diskFileBytes = 64 << 20
 	// directBytesMax is the size of the largest direct write.
 	directBytesMax = 8 << 20
-	// groupsMax is how many groups of batches a file may lag behind the majority before it holds up all of them.
+	// groupsMax is how many groups of batches a file may lag behind the majority before it holds up
+	// all of them.
 	groupsMax = 1 << 14
 )
 
-// disk commits batches to several files. A group of them is committed when a majority has synced it.
+// disk commits batches to several files. A group of them is committed when a majority has synced
+// it.
 type disk struct {
 	*counts
 	files []*diskFile

@@ -15,28 +15,32 @@ import (
 // Eventful is a [Target] that supports events under load.
 type Eventful interface {
 	Target
-	// Play performs the scenario's event within a measured time of this duration, which has just begun, and returns what was done. If
-	// ctx ends, that time is over: Play restores everything and returns. The error names what did not happen; it wraps [ErrOver] if
-	// only the time was too short.
+	// Play performs the scenario's event within a measured time of this duration, which has just
+	// begun, and returns what was done. If ctx ends, that time is over: Play restores everything
+	// and returns. The error names what did not happen; it wraps [ErrOver] if only the time was too
+	// short.
 	Play(ctx context.Context, duration time.Duration) ([]result.Event, error)
 }
 
-// Cast is the cluster that an event is performed on, in this process or in others. Voters are numbered from 1.
+// Cast is the cluster that an event is performed on, in this process or in others. Voters are
+// numbered from 1.
 type Cast interface {
-	// Leading returns the leader. The error says that there is none, or that no node could be asked.
+	// Leading returns the leader. The error says that there is none, or that no node could be
+	// asked.
 	Leading(ctx context.Context) (codec.NodeID, error)
 	// Act makes a node perform a step, see [Actor.Act].
 	Act(ctx context.Context, id codec.NodeID, act Act) (Standing, error)
 	// Join starts a new node and makes it a learner. After an error it does not run.
 	Join(ctx context.Context, leader, id codec.NodeID) error
-	// Kill ends a node without time to answer or to transfer its leadership, and returns the time of its end.
+	// Kill ends a node without time to answer or to transfer its leadership, and returns the time
+	// of its end.
 	Kill(id codec.NodeID) (time.Time, error)
 	// Restart starts a killed node again, at its old address, with only its log.
 	Restart(id codec.NodeID) error
 }
 
-// step is a part of an event, which begins at a part of the measured time. It fills in what it did. After an error it has happened if it
-// has set the node.
+// step is a part of an event, which begins at a part of the measured time. It fills in what it did.
+// After an error it has happened if it has set the node.
 type step struct {
 	from float64
 	kind string
@@ -94,7 +98,8 @@ func Play(ctx context.Context, duration time.Duration, s setting.Scenario, cast 
 	return events, nil
 }
 
-// until waits for a time since the begin of the measured one. It returns false if that is over first.
+// until waits for a time since the begin of the measured one. It returns false if that is over
+// first.
 func (p *play) until(at time.Duration) bool {
 	timer := time.NewTimer(at - time.Since(p.begun))
 	defer timer.Stop()
@@ -106,8 +111,8 @@ func (p *play) until(at time.Duration) bool {
 	}
 }
 
-// catchUp waits until a node has applied all that another one has in its log now. It returns the milliseconds that took, 0 if the measured
-// time is over first.
+// catchUp waits until a node has applied all that another one has in its log now. It returns the
+// milliseconds that took, 0 if the measured time is over first.
 func (p *play) catchUp(id, with codec.NodeID) float64 {
 	begun := time.Now()
 	now, err := p.Act(p.ctx, with, Act{Do: ActLook})
@@ -122,7 +127,8 @@ func (p *play) catchUp(id, with codec.NodeID) float64 {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// succeeded returns when another leader than the given one has applied a new write, the zero time if the measured time is over first.
+// succeeded returns when another leader than the given one has applied a new write, the zero time
+// if the measured time is over first.
 func (p *play) succeeded(old codec.NodeID) time.Time {
 	if Await(p.ctx, func() error {
 		leader, err := p.Leading(p.ctx)

@@ -18,7 +18,8 @@ import (
 // leisure is a measured time that is not over before an event, on however slow a disk.
 const leisure = 5 * time.Minute
 
-// networks returns those on which an event is played to its end. The events that are cut short use inproc.
+// networks returns those on which an event is played to its end. The events that are cut short use
+// inproc.
 func networks() []string {
 	return testenv.Pick([]string{setting.NetTCP}, []string{setting.NetInproc, setting.NetTCP})
 }
@@ -68,7 +69,8 @@ func underLoad(t *testing.T, s setting.Scenario, play func(c *cluster) ([]result
 	return events, c, failure
 }
 
-// TestLeaderKill: another node leads, which acknowledges, and the killed one comes back with its log and catches up.
+// TestLeaderKill: another node leads, which acknowledges, and the killed one comes back with its
+// log and catches up.
 func TestLeaderKill(t *testing.T) {
 	t.Parallel()
 	for _, network := range networks() {
@@ -80,7 +82,8 @@ func TestLeaderKill(t *testing.T) {
 				t.Fatalf("%+v, %v", events, err)
 			}
 			e := events[0]
-			// How long it takes is not known: the leader may have stood still for a while before it was killed.
+			// How long it takes is not known: the leader may have stood still for a while before it
+			// was killed.
 			if e.Kind != setting.EventLeaderKill || e.At < 0.2 || e.Recovery <= 0 || e.Took < e.Recovery || e.Rejoined <= 0 || e.Node == 0 {
 				t.Errorf("%+v", e)
 			}
@@ -102,7 +105,8 @@ func (o overAtKill) Kill(id codec.NodeID) (time.Time, error) {
 	return o.Cast.Kill(id)
 }
 
-// TestLeaderKillWithoutRecovery: when the measured time is over first, that is said, and the node comes back all the same.
+// TestLeaderKillWithoutRecovery: when the measured time is over first, that is said, and the node
+// comes back all the same.
 func TestLeaderKillWithoutRecovery(t *testing.T) {
 	t.Parallel()
 	s := setting.Scenario{Store: setting.StoreWAL, Net: setting.NetInproc, Event: setting.EventLeaderKill}
@@ -163,7 +167,8 @@ func TestEventsOfAShortTime(t *testing.T) {
 	}
 }
 
-// TestSnapshots: every node takes two while puts go on; then a learner is sent one, and goes on from there as the others do.
+// TestSnapshots: every node takes two while puts go on; then a learner is sent one, and goes on
+// from there as the others do.
 func TestSnapshots(t *testing.T) {
 	t.Parallel()
 	for _, network := range networks() {
@@ -195,8 +200,8 @@ func TestSnapshots(t *testing.T) {
 	}
 }
 
-// TestLearnerWithoutTime: one that was sent nothing when the measured time was over is told of, and is a node like the others
-// at the end; nobody reads there.
+// TestLearnerWithoutTime: one that was sent nothing when the measured time was over is told of, and
+// is a node like the others at the end; nobody reads there.
 func TestLearnerWithoutTime(t *testing.T) {
 	t.Parallel()
 	s := setting.Scenario{Store: setting.StoreMemory, Net: setting.NetInproc, Event: setting.EventSnapshot, Nodes: 3, Clients: 1, Payload: 16, ReadRatio: 0.5, Read: setting.ReadFollower}
@@ -231,7 +236,8 @@ func TestLearnerWithoutTime(t *testing.T) {
 	}
 }
 
-// TestNodesArePrepared: a leader that is killed does not end as a closed one does; a log in memory is kept whole.
+// TestNodesArePrepared: a leader that is killed does not end as a closed one does; a log in memory
+// is kept whole.
 func TestNodesArePrepared(t *testing.T) {
 	c := newCluster(setting.Scenario{Event: setting.EventLeaderKill, Net: setting.NetInproc}, Site{Dir: ""})
 	if killed, err := c.configure(1); err != nil || killed.CloseTimeout != time.Nanosecond || !killed.NoTransferOnClose || !killed.NoLeaderRestore {

@@ -35,7 +35,8 @@ func (f *Forwarder) Propose(ctx context.Context, data []byte) (engine.Result, er
 	}
 	result, err := f.sessions.Do(ctx, data)
 	if err != nil && engine.FateOf(err) != engine.FateNotDone {
-		// A write whose result is lost took effect, so the safety check must not count it as refused.
+		// A write whose result is lost took effect, so the safety check must not count it as
+		// refused.
 		err = &engine.UnknownError{Cause: err}
 	}
 	return result, err
@@ -46,15 +47,16 @@ func (f *Forwarder) ProposeAsync(data []byte, fn func(engine.Result, error)) err
 	return f.Node.SubmitAsync(context.Background(), engine.Proposal{Data: data, Forward: true}, fn)
 }
 
-// ProposeBatch returns an error that wraps [ErrUnsupported], since the engine forwards no such call.
+// ProposeBatch returns an error that wraps [ErrUnsupported], since the engine forwards no such
+// call.
 func (f *Forwarder) ProposeBatch(context.Context, [][]byte) ([]engine.Result, error) {
 	return nil, fmt.Errorf("a batch at a follower: %w", ErrUnsupported)
 }
 
 // Follower is a [load.Proposer] that writes at a follower, which forwards the writes to its leader.
 //
-// It refuses writes once another node leads, so that the clients ask for a proposer again. Otherwise
-// a follower that wins an election would be measured as if it still forwarded.
+// It refuses writes once another node leads, so that the clients ask for a proposer again.
+// Otherwise a follower that wins an election would be measured as if it still forwarded.
 type Follower struct {
 	*Forwarder
 	Leader codec.NodeID

@@ -16,7 +16,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// Groups implements [Target] and [load.GroupSource], except for Close, with a target for each Raft group.
+// Groups implements [Target] and [load.GroupSource], except for Close, with a target for each Raft
+// group.
 type Groups[T Target] []T
 
 // Proposer returns the leader of the first group. Clients use GroupSources.
@@ -31,10 +32,12 @@ func (g Groups[T]) GroupSources() []load.Source {
 	return sources
 }
 
-// atOnce is the number of groups that are asked, opened or elect a leader at the same time. With a thousand, elections would time out.
+// atOnce is the number of groups that are asked, opened or elect a leader at the same time. With a
+// thousand, elections would time out.
 const atOnce = 64
 
-// EachGroup calls f for all groups, for some at the same time, and returns the first error. It names the group if there are several.
+// EachGroup calls f for all groups, for some at the same time, and returns the first error. It
+// names the group if there are several.
 func EachGroup[T any](groups []T, f func(int, T) error) error {
 	if len(groups) == 1 {
 		return f(0, groups[0])
@@ -76,8 +79,8 @@ func (g Groups[T]) Replicas() (all []*safety.Machine) {
 	return all
 }
 
-// hosts has the nodes of this engine with several Raft groups, all in this process. Each node is an [engine.Host] with a member of every
-// group.
+// hosts has the nodes of this engine with several Raft groups, all in this process. Each node is an
+// [engine.Host] with a member of every group.
 type hosts struct {
 	Groups[*cluster]
 	nodes *cluster // configures the hosts, and has no members
@@ -92,7 +95,8 @@ func newGroups(s setting.Scenario, site Site) *hosts {
 	return h
 }
 
-// start starts the hosts with their groups, forms each group and waits until all have a leader and each host leads its part.
+// start starts the hosts with their groups, forms each group and waits until all have a leader and
+// each host leads its part.
 func (h *hosts) start(ctx context.Context) (*hosts, error) {
 	if err := h.nodes.prepare(); err != nil {
 		return nil, err
@@ -144,11 +148,12 @@ func OpenHost(cfg engine.Config, store string) (*engine.Host, error) {
 	return engine.OpenHost(engine.HostConfig{Config: cfg})
 }
 
-// groupSnapshotBytes of a group's log cause a snapshot of its state. Less would let the log reuse its files earlier, but the syncs of so
-// many snapshots would slow the writes.
+// groupSnapshotBytes of a group's log cause a snapshot of its state. Less would let the log reuse
+// its files earlier, but the syncs of so many snapshots would slow the writes.
 const groupSnapshotBytes = 8 << 20
 
-// elect initializes all groups and waits until each has a leader and the leaders are spread over the hosts.
+// elect initializes all groups and waits until each has a leader and the leaders are spread over
+// the hosts.
 func (h *hosts) elect(ctx context.Context) error {
 	// Hosts take turns from the start, so that few leaders have to move.
 	if err := EachGroup(h.Groups, func(i int, c *cluster) error { return c.elect(ctx, i%len(h.hosts)) }); err != nil {

@@ -21,7 +21,8 @@ type Node interface {
 	load.Reader
 }
 
-// Leader returns the voter that leads. The error wraps [load.ErrGone] if too few run to elect one, else it is [ErrNoLeader].
+// Leader returns the voter that leads. The error wraps [load.ErrGone] if too few run to elect one,
+// else it is [ErrNoLeader].
 func Leader[N Node](voters []N) (leader N, err error) {
 	running := 0
 	for _, n := range voters {
@@ -46,8 +47,8 @@ func Replicas[N Node](nodes []N) []*safety.Machine {
 	return all
 }
 
-// Settle waits until all nodes have applied the leader's committed entries. It does not wait for writes that are still
-// uncommitted, such as those whose callers have timed out.
+// Settle waits until all nodes have applied the leader's committed entries. It does not wait for
+// writes that are still uncommitted, such as those whose callers have timed out.
 func Settle[N Node](ctx context.Context, nodes []N) error {
 	var gone error
 	err := Await(ctx, func() error {

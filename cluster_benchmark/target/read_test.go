@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// TestReads: in each of the ways there are, a read sees what was put before, and followers are read where that is asked for.
+// TestReads: in each of the ways there are, a read sees what was put before, and followers are read
+// where that is asked for.
 func TestReads(t *testing.T) {
 	for _, way := range []string{setting.ReadLinearizable, setting.ReadLease, setting.ReadFollower} {
 		t.Run(way, func(t *testing.T) {

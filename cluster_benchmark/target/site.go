@@ -11,10 +11,12 @@ import (
 
 // Link has the addresses of a node.
 type Link struct {
-	// Listen is where the node listens, and Address is where its peers dial it. With a delay, a relay lies between them.
+	// Listen is where the node listens, and Address is where its peers dial it. With a delay, a
+	// relay lies between them.
 	Listen  string `json:"listen"`
 	Address string `json:"address"`
-	// Clients is where a node in a process of its own listens for clients; "" for any port of loopback.
+	// Clients is where a node in a process of its own listens for clients; "" for any port of
+	// loopback.
 	Clients string `json:"clients,omitempty"`
 	// Launch is a command that stands in for that process, if the node is on another machine.
 	Launch []string `json:"launch,omitempty"`
@@ -24,7 +26,8 @@ type Link struct {
 type Site struct {
 	// Dir is an empty directory.
 	Dir string
-	// Links has one for each node, and one more for a node that joins. It is empty if the target may choose.
+	// Links has one for each node, and one more for a node that joins. It is empty if the target
+	// may choose.
 	Links []Link
 	// Profiles are the files of the measurement. Nodes in other processes name theirs after them.
 	Profiles profile.Files
@@ -38,7 +41,8 @@ func (s Site) NodeDir(id codec.NodeID) string {
 // StateDir returns the directory for the files of a node's state machines.
 func (s Site) StateDir(id codec.NodeID) string { return s.NodeDir(id) + "-state" }
 
-// WithLinks returns the site with links for at least so many nodes. Missing ones are free addresses without a relay.
+// WithLinks returns the site with links for at least so many nodes. Missing ones are free addresses
+// without a relay.
 func (s Site) WithLinks(nodes int) (Site, error) {
 	for len(s.Links) < nodes {
 		address, err := loopback.Free()

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestStagesOfAReading: each reading has what was told since the one before, of what was told at all.
+// TestStagesOfAReading: each reading has what was told since the one before, of what was told at
+// all.
 func TestStagesOfAReading(t *testing.T) {
 	var s Stages
 	if got := s.Take(); len(got) != 0 {
@@ -45,7 +46,8 @@ func TestStageNamesAreTheEngines(t *testing.T) {
 	}
 }
 
-// TestStagesOfClusters: with a log on disk there are all of them, in memory those that it has, and none when switched off.
+// TestStagesOfClusters: with a log on disk there are all of them, in memory those that it has, and
+// none when switched off.
 func TestStagesOfClusters(t *testing.T) {
 	t.Parallel()
 	for store, want := range map[string][]string{

@@ -16,13 +16,14 @@ type Target interface {
 	load.Source
 	// Counters returns the totals since the start.
 	Counters() Counters
-	// Settle waits until every replica has applied the longest log. It is called once no write is outstanding. The error names the
-	// replicas that are behind.
+	// Settle waits until every replica has applied the longest log. It is called once no write is
+	// outstanding. The error names the replicas that are behind.
 	Settle(ctx context.Context) error
-	// Close answers outstanding writes, ends the target and returns when nothing of it runs any more. The error is that of a failed
-	// node.
+	// Close answers outstanding writes, ends the target and returns when nothing of it runs any
+	// more. The error is that of a failed node.
 	Close() error
-	// Replicas returns the state machines, to be read after Close; nil if there are none. Of several groups, those of the first come first.
+	// Replicas returns the state machines, to be read after Close; nil if there are none. Of
+	// several groups, those of the first come first.
 	Replicas() []*safety.Machine
 }
 
@@ -32,14 +33,18 @@ type Counters struct {
 	Entries  uint64 // puts in them
 	WALBytes uint64 // written to logs
 	WALSyncs uint64 // of logs
-	// WALDirectSyncs are the syncs of logs that write past the page cache, and WALRingSyncs those through io_uring.
+	// WALDirectSyncs are the syncs of logs that write past the page cache, and WALRingSyncs those
+	// through io_uring.
 	WALDirectSyncs, WALRingSyncs uint64
-	// WireBytes were sent to other nodes, without the headers of TLS and TCP. Only this engine counts them.
+	// WireBytes were sent to other nodes, without the headers of TLS and TCP. Only this engine
+	// counts them.
 	WireBytes uint64
-	// Rounds and Wakes are those of the engine's loops, see [engine.LoopCounts]; 0 for other targets.
+	// Rounds and Wakes are those of the engine's loops, see [engine.LoopCounts]; 0 for other
+	// targets.
 	Rounds, Wakes uint64
-	// CPU (seconds) and Alloc (bytes of heap, including freed ones) are those of nodes in other processes; PeakRSS is the sum of their
-	// peak resident memory since the start, in bytes. All are 0 if the nodes run in this process.
+	// CPU (seconds) and Alloc (bytes of heap, including freed ones) are those of nodes in other
+	// processes; PeakRSS is the sum of their peak resident memory since the start, in bytes. All
+	// are 0 if the nodes run in this process.
 	CPU            float64
 	Alloc, PeakRSS uint64
 	// Waits is also that of nodes in other processes.
@@ -53,7 +58,8 @@ type Placed interface {
 	Nodes() []result.Node
 }
 
-// Embedding is a [Target] whose other nodes can run clients in their own processes. Those of node 1 are in this one.
+// Embedding is a [Target] whose other nodes can run clients in their own processes. Those of node 1
+// are in this one.
 type Embedding interface {
 	Target
 	// StartClients starts each other node's share of a load.
@@ -65,7 +71,8 @@ type Embedding interface {
 // Timed is a [Target] with a process for each node.
 type Timed interface {
 	Target
-	// NodeTimes returns the state of each node's process at the last call of Counters, or nil if a node did not answer it.
+	// NodeTimes returns the state of each node's process at the last call of Counters, or nil if a
+	// node did not answer it.
 	NodeTimes() []NodeTime
 }
 
@@ -79,7 +86,8 @@ type NodeTime struct {
 // Profiled is a [Target] whose nodes write profiles of their own processes.
 type Profiled interface {
 	Target
-	// StartProfiles begins to write, StopProfiles completes the files and returns their names, without those of killed nodes.
+	// StartProfiles begins to write, StopProfiles completes the files and returns their names,
+	// without those of killed nodes.
 	StartProfiles() error
 	StopProfiles() ([]string, error)
 }
@@ -101,7 +109,8 @@ func (c *Counters) Add(other Counters) {
 	c.Waits = c.Waits.Add(other.Waits)
 }
 
-// WithLogOf returns the counters with the counts of another's log and network, which the groups of a node share.
+// WithLogOf returns the counters with the counts of another's log and network, which the groups of
+// a node share.
 func (c Counters) WithLogOf(other Counters) Counters {
 	c.WALBytes, c.WALSyncs, c.WireBytes = other.WALBytes, other.WALSyncs, other.WireBytes
 	c.WALDirectSyncs, c.WALRingSyncs = other.WALDirectSyncs, other.WALRingSyncs

@@ -131,7 +131,8 @@ func TestCeilings(t *testing.T) {
 	}
 }
 
-// TestCloseAnswersWhatWaits closes each ceiling while puts are on their way: each is answered, one way or the other.
+// TestCloseAnswersWhatWaits closes each ceiling while puts are on their way: each is answered, one
+// way or the other.
 func TestCloseAnswersWhatWaits(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{setting.CeilingHandoff, setting.CeilingWake, setting.CeilingDisk, setting.CeilingNet} {

@@ -9,8 +9,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// wake answers each write with the cheapest queue and wake-up that an ordinary Go program has: a pointer under a lock, and a channel
-// that the client keeps. Nothing is copied, encoded, bounded or pooled.
+// wake answers each write with the cheapest queue and wake-up that an ordinary Go program has: a
+// pointer under a lock, and a channel that the client keeps. Nothing is copied, encoded, bounded or
+// pooled.
 type wake struct {
 	counts
 	ready chan struct{} // capacity 1; a token when something waits that the goroutine has not seen
@@ -53,8 +54,9 @@ func (w *wake) run() {
 	}
 }
 
-// lockTries is the number of attempts before a goroutine sleeps on the lock. The lock is held for nanoseconds, and [sync.Mutex] does
-// not spin while other goroutines can run, which is always the case.
+// lockTries is the number of attempts before a goroutine sleeps on the lock. The lock is held for
+// nanoseconds, and [sync.Mutex] does not spin while other goroutines can run, which is always the
+// case.
 const lockTries = 50
 
 func (w *wake) lock() {
@@ -105,7 +107,8 @@ func (w *wake) Proposer() (load.Proposer, error) {
 	return s, nil
 }
 
-// seat is where one client waits for its answers, one call at a time. Contexts are ignored, since the answer always comes.
+// seat is where one client waits for its answers, one call at a time. Contexts are ignored, since
+// the answer always comes.
 type seat struct {
 	queue   *wake
 	wake    func(pipeline.Result, error)

@@ -36,7 +36,8 @@ func (s *States) Open(workload string, record *safety.Machine, dir string, group
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	// A restarted node rebuilds its state from its snapshot and log, so it must not find the old one.
+	// A restarted node rebuilds its state from its snapshot and log, so it must not find the old
+	// one.
 	dir = filepath.Join(dir, strconv.Itoa(group+1))
 	if err := errors.Join(s.close(dir), os.RemoveAll(dir), os.MkdirAll(dir, 0o700)); err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 // nodeFolder is the node's program.
 const nodeFolder = "cluster_benchmark/upgrade/member"
 
-// presentFolders has the program and the part of the suite that it needs. Builds with an older engine
-// take them from the checkout too.
+// presentFolders has the program and the part of the suite that it needs. Builds with an older
+// engine take them from the checkout too.
 var presentFolders = []string{nodeFolder, "cluster_benchmark/member"}
 
 // build builds the node's program with the engine in a checkout.
@@ -24,7 +24,8 @@ func build(t *testing.T, checkout, name string, flags ...string) string {
 	return program
 }
 
-// hasLevels reports whether the engine of a commit announces a protocol level, and so has at least level 2.
+// hasLevels reports whether the engine of a commit announces a protocol level, and so has at least
+// level 2.
 func hasLevels(t *testing.T, checkout, commit string) bool {
 	t.Helper()
 	return release.Command(t, checkout, nil, "git", "ls-tree", "--name-only", commit, "codec/level.go") != ""

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/release"
 )
 
-// firstOfLevels has the first release of each protocol level after level 1, which the oldest release has.
+// firstOfLevels has the first release of each protocol level after level 1, which the oldest
+// release has.
 var firstOfLevels = []string{
 	"f2e63b2a4451afb0a6fd2cc14950f7c8b883da1c",
 	"7310e123d97510630e1d26e0a68160be68d9cbff",
@@ -31,8 +32,8 @@ func commits(t *testing.T, checkout, value string) []string {
 	return strings.Split(value, ",")
 }
 
-// sample returns the oldest release, the first of each protocol level, the newest, and the one of the
-// others whose turn it is.
+// sample returns the oldest release, the first of each protocol level, the newest, and the one of
+// the others whose turn it is.
 func sample(all []string, turn int) (chosen []string) {
 	var others []string
 	for i, commit := range all {
@@ -45,7 +46,8 @@ func sample(all []string, turn int) (chosen []string) {
 	return append(chosen, others[turn%len(others)])
 }
 
-// TestSample: each sample has both ends of the list and each level, and every release gets its turn.
+// TestSample: each sample has both ends of the list and each level, and every release gets its
+// turn.
 func TestSample(t *testing.T) {
 	all := release.List(t, "../..")
 	always := append([]string{all[0], all[len(all)-1]}, firstOfLevels...)

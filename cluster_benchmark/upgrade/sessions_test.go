@@ -37,9 +37,9 @@ func (s *idleSessions) fill(t *testing.T, leader *node) {
 	s.add(t, leader, sessionsMax)
 }
 
-// replace opens as many sessions as the table holds, in two halves, and writes in all sessions after
-// each. The first half leaves some sessions of the previous step, so it also tests the order of a
-// table that a node has since read from its disk or from a snapshot.
+// replace opens as many sessions as the table holds, in two halves, and writes in all sessions
+// after each. The first half leaves some sessions of the previous step, so it also tests the order
+// of a table that a node has since read from its disk or from a snapshot.
 func (s *idleSessions) replace(t *testing.T, leader *node) {
 	t.Helper()
 	for range 2 {

@@ -20,8 +20,9 @@ import (
 var from = flag.String("upgrade.from", "",
 	`commits of this checkout to upgrade from, separated by commas; "released" for all in `+release.ListFile+`, or "sample" for some of those`)
 
-// stallMax bounds the time without an answer to any write. An election takes up to two seconds by default, and a client may have waited for one
-// of its writes for another second. The rest is for machines that do something else as well.
+// stallMax bounds the time without an answer to any write. An election takes up to two seconds by
+// default, and a client may have waited for one of its writes for another second. The rest is for
+// machines that do something else as well.
 const stallMax = 5 * time.Second
 
 // cluster is a cluster of nodes that run different builds.
@@ -80,8 +81,8 @@ func TestRollingUpgrade(t *testing.T) {
 	present := build(t, checkout, "new")
 	for _, commit := range commits(t, checkout, *from) {
 		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
-			// The builds come first, one after the other, so that each finds the packages of the earlier
-			// ones in the cache, and no compiler starves a running cluster.
+			// The builds come first, one after the other, so that each finds the packages of the
+			// earlier ones in the cache, and no compiler starves a running cluster.
 			c := &cluster{old: older(t, checkout, commit), new: present, oldKnows: hasLevels(t, checkout, commit)}
 			t.Parallel()
 			upgrade(t, c)

@@ -141,7 +141,8 @@ func (d *ext4) order(request uint) error {
 	return errors.Join(unix.IoctlSetInt(int(dir.Fd()), request, 0), dir.Close())
 }
 
-// brokenBytes is the remaining size of the loop device of a failing disk: the kernel refuses access beyond it.
+// brokenBytes is the remaining size of the loop device of a failing disk: the kernel refuses access
+// beyond it.
 const brokenBytes = 4096
 
 func (d *ext4) fail() error {

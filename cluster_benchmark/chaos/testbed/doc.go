@@ -32,15 +32,18 @@
 //     outage, which imitates TCP's retransmission backoff. New connections work immediately.
 //   - A disk is filled by a file that takes up all free space. Space that the node frees afterwards
 //     can be used again.
-//   - A frozen disk blocks writes but not reads. A process that waits for it can't even be killed until the disk is thawed.
-//   - The loop device of a failing disk is shrunk to a page, so that access beyond it fails with EIO in the kernel, as with a bad sector, and the data is
-//     back once the disk is mended. ext4 may have turned read-only by then; it is mounted again for the node's next process.
+//   - A frozen disk blocks writes but not reads. A process that waits for it can't even be killed
+//     until the disk is thawed.
+//   - The loop device of a failing disk is shrunk to a page, so that access beyond it fails with
+//     EIO in the kernel, as with a bad sector, and the data is back once the disk is mended. ext4
+//     may have turned read-only by then; it is mounted again for the node's next process.
 //   - A power loss shuts the file system down without a flush (EXT4_IOC_SHUTDOWN). Unlike a disk
 //     with a volatile cache, it can't lose data that ext4 has already passed to the device. If a
 //     node acknowledges data before syncing it, the data usually still reaches the disk in time, so
 //     the bug only shows if the disk is frozen just before the power loss.
-//   - A backup is a copy of a stopped node's directory, made by cp -a outside the nodes' disks. A restored node has forgotten the entries that it acknowledged
-//     and the votes that it gave since then.
+//   - A backup is a copy of a stopped node's directory, made by cp -a outside the nodes' disks. A
+//     restored node has forgotten the entries that it acknowledged and the votes that it gave since
+//     then.
 //   - A node's disk has one fault at a time, but one that hangs can lose power.
 //
 // # Reading order

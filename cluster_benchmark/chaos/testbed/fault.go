@@ -214,7 +214,8 @@ func (b *Testbed) Flip(number int, pattern string, random *rand.Rand) (name stri
 // copier copies directories as operators do: with modes, times, links and attributes.
 const copier = "cp"
 
-// CanBackUp returns an error that wraps [ErrCantTry] if backups are impossible. Ask before stopping a node for one.
+// CanBackUp returns an error that wraps [ErrCantTry] if backups are impossible. Ask before stopping
+// a node for one.
 func (b *Testbed) CanBackUp() error {
 	if _, err := exec.LookPath(copier); err != nil {
 		return fmt.Errorf("backups: %w: needs the program %s", ErrCantTry, copier)

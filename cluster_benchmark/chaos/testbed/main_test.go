@@ -31,8 +31,8 @@ func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(m)
 }
 
-// serveNode answers the lines that come on addresses: "say WORDS", "write NAME WORDS" into a file that is synced, "ask ADDRESS WORDS" of
-// another node.
+// serveNode answers the lines that come on addresses: "say WORDS", "write NAME WORDS" into a file
+// that is synced, "ask ADDRESS WORDS" of another node.
 func serveNode(args []string) error {
 	fmt.Println("listens") // before the first answer, after which a test may kill the process
 	for _, address := range args[1:] {

@@ -92,11 +92,13 @@ func (b *Testbed) Ends() (crashes, exits []string) {
 	return crashes, exits
 }
 
-// Ended returns a channel that is closed when the node's newest process has ended. The node must have been started.
+// Ended returns a channel that is closed when the node's newest process has ended. The node must
+// have been started.
 func (b *Testbed) Ended(number int) <-chan struct{} { return b.nodes[number].last().Ended() }
 
-// Wait waits until the node's process has ended and returns nil for exit code 0, else an [exec.ExitError]. A process that waits for a
-// frozen disk may not end, whatever signal it gets, until the disk is thawed.
+// Wait waits until the node's process has ended and returns nil for exit code 0, else an
+// [exec.ExitError]. A process that waits for a frozen disk may not end, whatever signal it gets,
+// until the disk is thawed.
 func (b *Testbed) Wait(number int) error { return b.nodes[number].last().Err() }
 
 // Output returns the end of the standard output and error of the node's processes.

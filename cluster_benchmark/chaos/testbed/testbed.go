@@ -19,7 +19,8 @@ type Options struct {
 	Plain     bool   // use plain directories even if loop devices are available
 }
 
-// Testbed runs nodes. Its methods may be called concurrently; those for one node wait for each other.
+// Testbed runs nodes. Its methods may be called concurrently; those for one node wait for each
+// other.
 type Testbed struct {
 	missing error
 	dir     *cleanup.Dir
@@ -36,7 +37,8 @@ type node struct {
 	dir    string // data directory
 	output cleanup.Output
 
-	// mu guards the fields below. It is held during a fault of the node, so that no other one starts half-way.
+	// mu guards the fields below. It is held during a fault of the node, so that no other one
+	// starts half-way.
 	mu      sync.Mutex
 	process *process
 	disk    disk // nil for a directory
@@ -101,13 +103,15 @@ func New(o Options) (*Testbed, error) {
 // Missing returns the reason why disk faults and power losses are unavailable, or nil if they work.
 func (b *Testbed) Missing() error { return b.missing }
 
-// Folder returns a directory that every node can read, on no node's disk. It is removed with the testbed.
+// Folder returns a directory that every node can read, on no node's disk. It is removed with the
+// testbed.
 func (b *Testbed) Folder() string { return b.dir.Data() }
 
 // Dir returns a node's data directory.
 func (b *Testbed) Dir(node int) string { return b.nodes[node].dir }
 
-// Close ends all processes and removes everything that the testbed has created, including the nodes' data.
+// Close ends all processes and removes everything that the testbed has created, including the
+// nodes' data.
 func (b *Testbed) Close() error {
 	var errs []error
 	for _, n := range b.nodes {

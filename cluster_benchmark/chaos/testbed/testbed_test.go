@@ -137,7 +137,8 @@ func testProcesses(t *testing.T, p *Testbed) {
 	expect(t, "the next process", begin(t, p, 1).ask("say again"), "again")
 }
 
-// testLinks: what is sent over a link that is cut waits until it is whole again, and the way back is another link.
+// testLinks: what is sent over a link that is cut waits until it is whole again, and the way back
+// is another link.
 func testLinks(t *testing.T, p *Testbed) {
 	c, other := begin(t, p, 1), begin(t, p, 2)
 	ask := "ask " + p.Address(1, 2) + " say hello"
@@ -236,7 +237,8 @@ func TestDesertions(t *testing.T) {
 	}
 }
 
-// testFlip: one byte of what a node has written is another, in a file that was named, and only while the node is down.
+// testFlip: one byte of what a node has written is another, in a file that was named, and only
+// while the node is down.
 func testFlip(t *testing.T, p *Testbed) {
 	c := begin(t, p, 1)
 	expect(t, "write", c.ask("write file.log words"), "wrote <nil>")

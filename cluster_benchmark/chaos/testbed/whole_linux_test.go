@@ -90,7 +90,8 @@ func TestFailingDisk(t *testing.T) {
 	})
 }
 
-// TestPowerLoss: what was synced is there afterwards, what was not is gone, and the node's peers hear nothing of it.
+// TestPowerLoss: what was synced is there afterwards, what was not is gone, and the node's peers
+// hear nothing of it.
 func TestPowerLoss(t *testing.T) {
 	p := wholePlace(t, 1)
 	c := begin(t, p, 1)
@@ -119,7 +120,8 @@ func TestPowerLoss(t *testing.T) {
 	})
 }
 
-// TestPowerLossOfAHangingDisk: what waited for the disk when the power went never gets there, although the disk is thawed for that.
+// TestPowerLossOfAHangingDisk: what waited for the disk when the power went never gets there,
+// although the disk is thawed for that.
 func TestPowerLossOfAHangingDisk(t *testing.T) {
 	p := wholePlace(t, 1)
 	c := begin(t, p, 1)
@@ -171,7 +173,8 @@ func leaveAll(args []string) error {
 	select {}
 }
 
-// TestKilledRun: the disks and processes of a killed run end by themselves, and the next run removes the files.
+// TestKilledRun: the disks and processes of a killed run end by themselves, and the next run
+// removes the files.
 func TestKilledRun(t *testing.T) {
 	wholePlace(t, 1)
 	dir := testenv.DiskDir(t)

@@ -58,7 +58,8 @@ type sharded struct {
 	*hosts
 }
 
-// open starts the nodes with their replicas of all groups, and waits for the leaders. The program ends after an error, and the nodes with it.
+// open starts the nodes with their replicas of all groups, and waits for the leaders. The program
+// ends after an error, and the nodes with it.
 func open(ctx context.Context, u setUp, s setting.Scenario, site target.Site) (target.Target, error) {
 	if u.database && (s.Groups > 1 || s.Store != setting.StoreWAL) {
 		return nil, fmt.Errorf("%w: a state on disk is measured with one group and store %s", target.ErrUnsupported, setting.StoreWAL)

@@ -75,7 +75,8 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestFiles checks that the log is in the given directory with store wal, and that store memory writes no log there.
+// TestFiles checks that the log is in the given directory with store wal, and that store memory
+// writes no log there.
 func TestFiles(t *testing.T) {
 	for _, l := range []logEngine{tanLog, pebbleLog} {
 		for store, want := range map[string]bool{setting.StoreWAL: true, setting.StoreMemory: false} {
@@ -101,7 +102,8 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an error.
+// TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an
+// error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
 	c, err := open(t.Context(), setUp{log: tanLog}, setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -129,8 +131,8 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 	})
 }
 
-// TestWhatCouldNotHappen checks that writes that certainly failed are distinguished from those that may still be
-// committed.
+// TestWhatCouldNotHappen checks that writes that certainly failed are distinguished from those that
+// may still be committed.
 func TestWhatCouldNotHappen(t *testing.T) {
 	opened, err := open(t.Context(), setUp{log: tanLog}, setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -147,8 +149,8 @@ func TestWhatCouldNotHappen(t *testing.T) {
 	if _, err := leader.Propose(ended, []byte("x")); !errors.Is(err, context.Canceled) || errors.As(err, &unknown) {
 		t.Errorf("a context that has ended: %v", err)
 	}
-	// A leader without followers can't commit. Closing it leaves the write's outcome unknown, unless it stepped down
-	// first and dropped the write.
+	// A leader without followers can't commit. Closing it leaves the write's outcome unknown,
+	// unless it stepped down first and dropped the write.
 	for _, n := range c.Nodes {
 		if n != leader {
 			if err := n.host.StopShard(c.group); err != nil {
@@ -171,7 +173,8 @@ func TestWhatCouldNotHappen(t *testing.T) {
 	}
 }
 
-// put writes datas and retries on failure, since a machine that stalls for a second triggers an election.
+// put writes datas and retries on failure, since a machine that stalls for a second triggers an
+// election.
 func put(t *testing.T, c *cluster, datas [][]byte) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

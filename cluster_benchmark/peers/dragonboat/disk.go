@@ -13,8 +13,9 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 )
 
-// writesPerMilli turns an index into the time of its event. The library's entries carry no time, and
-// a state machine must not read the clock. At this rate, times repeat about as often as real ones.
+// writesPerMilli turns an index into the time of its event. The library's entries carry no time,
+// and a state machine must not read the clock. At this rate, times repeat about as often as real
+// ones.
 const writesPerMilli = 100
 
 // startOnDisk starts the replica with its state in a database below dir.
@@ -39,8 +40,8 @@ func (n *node) closeDatabase() error {
 	return n.db.Close()
 }
 
-// diskMachine is the library's on-disk state machine. It stores each write in the database, and then
-// passes it to the suite's state machine.
+// diskMachine is the library's on-disk state machine. It stores each write in the database, and
+// then passes it to the suite's state machine.
 type diskMachine struct {
 	machine
 	db *state.DB

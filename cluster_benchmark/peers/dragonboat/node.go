@@ -21,7 +21,8 @@ import (
 // answerTimeout is how long the library waits for the result of a write without a deadline.
 const answerTimeout = 10 * time.Second
 
-// errDropped means that the library dropped the write before appending it, because there was no leader.
+// errDropped means that the library dropped the write before appending it, because there was no
+// leader.
 var errDropped = errors.New("dropped as nobody leads")
 
 // node is a group's replica on a NodeHost. Its Propose methods are safe for concurrent use.
@@ -120,7 +121,8 @@ func finish(request *dragonboat.RequestState) (pipeline.Result, error) {
 	return outcome(request, <-request.AppliedC())
 }
 
-// finishUnless waits for a write's result or for its caller to leave, as the library's SyncPropose does.
+// finishUnless waits for a write's result or for its caller to leave, as the library's SyncPropose
+// does.
 func finishUnless(request *dragonboat.RequestState, done <-chan struct{}) (pipeline.Result, error) {
 	select {
 	case answer := <-request.AppliedC():
@@ -144,8 +146,9 @@ func outcome(request *dragonboat.RequestState, answer dragonboat.RequestResult) 
 	return pipeline.Result{}, &pipeline.UnknownError{Cause: errors.New("terminated, rejected or aborted")}
 }
 
-// machine is the library's concurrent state machine, which takes entries in batches. It answers each write with its index. The library does
-// not tell the term, but the index alone identifies a committed entry.
+// machine is the library's concurrent state machine, which takes entries in batches. It answers
+// each write with its index. The library does not tell the term, but the index alone identifies a
+// committed entry.
 type machine struct{ *peers.Machine }
 
 // Update applies committed entries, all of which are writes.
@@ -159,7 +162,8 @@ func (m machine) Update(batch []statemachine.Entry) ([]statemachine.Entry, error
 	return batch, nil
 }
 
-// Lookup returns nothing. A completed read already proves that all entries committed before it are applied.
+// Lookup returns nothing. A completed read already proves that all entries committed before it are
+// applied.
 func (machine) Lookup(any) (any, error) { return nil, nil }
 
 // PrepareSnapshot allows empty snapshots, which let the library drop old log entries.

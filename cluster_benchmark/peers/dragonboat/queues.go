@@ -2,9 +2,9 @@ package main
 
 import _ "unsafe" // for go:linkname
 
-// forwardingQueueLength is the length of the message queues if followers forward writes. A forwarded
-// write can cost the leader five incoming messages: the proposal, and both followers' answers to its
-// append and its commit. This length covers 2,048 clients on three nodes.
+// forwardingQueueLength is the length of the message queues if followers forward writes. A
+// forwarded write can cost the leader five incoming messages: the proposal, and both followers'
+// answers to its append and its commit. This length covers 2,048 clients on three nodes.
 const forwardingQueueLength = 8192
 
 // These are the library's copies of its settings ReceiveQueueLength and SendQueueLength. Its users

@@ -15,9 +15,9 @@ const (
 	pebbleLog logEngine = "pebble"
 )
 
-// tanBuffer is the initial size in bytes of tan's encoding buffers, which grow as needed. The library's default,
-// 128 MiB, is meant for memtables. tan allocates sixteen buffers per node: 6 GiB of unused memory on three nodes, which
-// would keep the garbage collector from running at all.
+// tanBuffer is the initial size in bytes of tan's encoding buffers, which grow as needed. The
+// library's default, 128 MiB, is meant for memtables. tan allocates sixteen buffers per node: 6 GiB
+// of unused memory on three nodes, which would keep the garbage collector from running at all.
 const tanBuffer = 4 << 20
 
 // equip configures a node's log on disk or in the library's in-memory file system.
@@ -36,9 +36,9 @@ func (l logEngine) equip(c *config.NodeHostConfig, onDisk bool, groups int) {
 	}
 }
 
-// unreservedTan opens tan with files that take space only as they grow. Otherwise it reserves 64 MiB
-// for each replica, which is 48 GiB for 256 groups on three nodes. The library exports neither that
-// size nor the mode of tan in which groups share files.
+// unreservedTan opens tan with files that take space only as they grow. Otherwise it reserves 64
+// MiB for each replica, which is 48 GiB for 256 groups on three nodes. The library exports neither
+// that size nor the mode of tan in which groups share files.
 type unreservedTan struct{ config.LogDBFactory }
 
 func (t unreservedTan) Create(c config.NodeHostConfig, busy config.LogDBCallback, dirs, walDirs []string) (raftio.ILogDB, error) {

@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/target"
 )
 
-// TestManyGroupsReserveNoDiskSpace guards against tan's preallocation, which would fill most disks with 256 groups.
+// TestManyGroupsReserveNoDiskSpace guards against tan's preallocation, which would fill most disks
+// with 256 groups.
 func TestManyGroupsReserveNoDiskSpace(t *testing.T) {
 	dir := t.TempDir()
 	s := setting.Scenario{Nodes: 1, Groups: fewGroupsMax + 1, Clients: 64, Store: setting.StoreWAL, Net: setting.NetInproc}

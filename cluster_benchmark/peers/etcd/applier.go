@@ -9,19 +9,22 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// unappliedMax is maxGapBetweenApplyAndCommitIndex of etcd's server: above this many committed but unapplied entries, it refuses writes.
+// unappliedMax is maxGapBetweenApplyAndCommitIndex of etcd's server: above this many committed but
+// unapplied entries, it refuses writes.
 const unappliedMax = 5000
 
 // errTooManyRequests is that refusal. Nothing was proposed.
 var errTooManyRequests = errors.New("too many requests")
 
-// applier runs a slow state machine beside the driver, as etcd's server does. On the driver's goroutine it would hold up heartbeats, and the
-// measurement would show elections that the library does not cause.
+// applier runs a slow state machine beside the driver, as etcd's server does. On the driver's
+// goroutine it would hold up heartbeats, and the measurement would show elections that the library
+// does not cause.
 type applier struct {
 	ready     chan struct{} // capacity 1; a token when entries are committed
 	unapplied atomic.Int64
 
-	// mu guards the two queues between the driver and the applier's goroutine. Neither may block the other.
+	// mu guards the two queues between the driver and the applier's goroutine. Neither may block
+	// the other.
 	mu                 sync.Mutex
 	committed, applied []entry
 }
@@ -44,7 +47,8 @@ func (a *applier) start(n *node) (stop func()) {
 	}
 }
 
-// applyAll applies the committed entries one by one, so that each write is answered as early as possible.
+// applyAll applies the committed entries one by one, so that each write is answered as early as
+// possible.
 func (a *applier) applyAll(n *node) {
 	a.mu.Lock()
 	entries := a.committed
@@ -87,7 +91,8 @@ func (a *applier) take() []entry {
 // limited is a node with an applier, which refuses writes as etcd's server does.
 type limited struct{ *node }
 
-// Propose refuses a write with a deadline while the state machine is far behind. Other callers bound the backlog by their number.
+// Propose refuses a write with a deadline while the state machine is far behind. Other callers
+// bound the backlog by their number.
 func (l limited) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
 	if _, ok := ctx.Deadline(); ok && l.applier.unapplied.Load() > unappliedMax {
 		return pipeline.Result{}, errTooManyRequests

@@ -19,14 +19,16 @@ type cluster struct {
 	peers.Cluster[*node]
 }
 
-// readings maps each supported read mode to the library's option. Scenarios without reads use the empty key.
+// readings maps each supported read mode to the library's option. Scenarios without reads use the
+// empty key.
 var readings = map[string]raft.ReadOnlyOption{
 	"":                       raft.ReadOnlySafe,
 	setting.ReadLinearizable: raft.ReadOnlySafe,
 	setting.ReadLease:        raft.ReadOnlyLeaseBased,
 }
 
-// open starts the nodes and waits for a leader. The program ends after an error, and the nodes with it.
+// open starts the nodes and waits for a leader. The program ends after an error, and the nodes with
+// it.
 func open(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 	if _, ok := readings[s.Read]; !ok {
 		return nil, fmt.Errorf("%w: %g %% %s reads: this program reads on the leader, linearizable or by lease", measure.ErrUnsupported, 100*s.ReadRatio, s.Read)

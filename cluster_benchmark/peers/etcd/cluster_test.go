@@ -43,7 +43,8 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestCloseAnswersWhatWaits closes the cluster with writes and reads in flight: each must get a result or an error.
+// TestCloseAnswersWhatWaits closes the cluster with writes and reads in flight: each must get a
+// result or an error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
 	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -64,8 +65,8 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 	})
 }
 
-// TestLeaderFails stops the leader: another node must take over and accept writes, and the remaining replicas must
-// agree.
+// TestLeaderFails stops the leader: another node must take over and accept writes, and the
+// remaining replicas must agree.
 func TestLeaderFails(t *testing.T) {
 	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Payload: 16, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -120,7 +121,8 @@ func TestLeaderFails(t *testing.T) {
 	}
 }
 
-// TestWALFails checks that a write is not acknowledged if its sync fails, and that Close returns the cause.
+// TestWALFails checks that a write is not acknowledged if its sync fails, and that Close returns
+// the cause.
 func TestWALFails(t *testing.T) {
 	opened, err := open(t.Context(), setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreWAL, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -131,7 +133,8 @@ func TestWALFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Once a write is answered, everything before it is saved, so the next write is the first to find the file closed.
+	// Once a write is answered, everything before it is saved, so the next write is the first to
+	// find the file closed.
 	if _, err := p.Propose(t.Context(), []byte("answered")); err != nil {
 		t.Fatal(err)
 	}

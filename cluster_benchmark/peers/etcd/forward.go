@@ -10,7 +10,8 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// forwardTimeout is about how long etcd's server waits for a proposal. The library does not say when one is lost on its way.
+// forwardTimeout is about how long etcd's server waits for a proposal. The library does not say
+// when one is lost on its way.
 const forwardTimeout = 7 * time.Second
 
 // errLost ends the wait for a proposal that may not have reached the leader's log.
@@ -20,7 +21,8 @@ var errLost = errors.New("the proposal did not come back from the leader")
 // identity of the first write serves, which saves the library those bytes and a copy.
 type requestID [safety.IdentityBytes]byte
 
-// forwarded has the proposals of a node that may not lead. As in etcd's server, a write is answered when this node applies it.
+// forwarded has the proposals of a node that may not lead. As in etcd's server, a write is answered
+// when this node applies it.
 //
 // Owner: the driver.
 type forwarded struct {

@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// openNode opens a node's log and, unless it has no address, its network. everyone is as for [openStorage].
+// openNode opens a node's log and, unless it has no address, its network. everyone is as for
+// [openStorage].
 func openNode(cfg peers.NodeConfig, everyone func() uint64) (*node, error) {
 	log, err := openStorage(len(cfg.Members), keepEntriesMax, cfg.Dir, everyone)
 	if err != nil {
@@ -70,7 +71,8 @@ func (n *node) Written() (bytes, syncs uint64) { return written() }
 // Done implements [peers.Standalone].
 func (n *node) Done() <-chan struct{} { return n.done }
 
-// Close stops the driver, and closes the connections and the log. It returns the error that made the driver fail, if any.
+// Close stops the driver, and closes the connections and the log. It returns the error that made
+// the driver fail, if any.
 func (n *node) Close() error {
 	err := n.close()
 	if n.network != nil {

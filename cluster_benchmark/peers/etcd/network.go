@@ -58,7 +58,8 @@ const (
 	dialTimeout     = 2 * time.Second
 )
 
-// network has a node's TCP connections: one to each peer, which it dials when it has messages, and one from each.
+// network has a node's TCP connections: one to each peer, which it dials when it has messages, and
+// one from each.
 type network struct {
 	links []*queue // to each node
 	ctx   context.Context
@@ -94,7 +95,8 @@ func (w *network) close() {
 	w.work.Wait()
 }
 
-// closeAtEnd makes the end of the network interrupt the user of c. The returned function closes c at once.
+// closeAtEnd makes the end of the network interrupt the user of c. The returned function closes c
+// at once.
 func (w *network) closeAtEnd(c io.Closer) func() {
 	// Goroutine: closes a socket; returns at once.
 	unhook := context.AfterFunc(w.ctx, func() { _ = c.Close() })
@@ -133,7 +135,8 @@ func (w *network) wait(link *queue) bool {
 	}
 }
 
-// send sends a link's messages. Those for a peer that can't be reached are dropped; Raft repeats them.
+// send sends a link's messages. Those for a peer that can't be reached are dropped; Raft repeats
+// them.
 func (w *network) send(link *queue, address string) {
 	for w.wait(link) {
 		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(w.ctx, "tcp", address)
@@ -145,7 +148,8 @@ func (w *network) send(link *queue, address string) {
 	}
 }
 
-// write sends queued messages, each prefixed with its length, and flushes once per batch taken from the queue.
+// write sends queued messages, each prefixed with its length, and flushes once per batch taken from
+// the queue.
 func (w *network) write(conn net.Conn, link *queue) {
 	defer w.closeAtEnd(conn)()
 	out := bufio.NewWriterSize(conn, linkBuffer)

@@ -18,14 +18,16 @@ import (
 // tick is etcd's heartbeat interval. The election timeout is ten ticks.
 const tick = 100 * time.Millisecond
 
-// backlogMax limits the bytes of proposed but unanswered writes. Above it, new writes wait in the intake.
+// backlogMax limits the bytes of proposed but unanswered writes. Above it, new writes wait in the
+// intake.
 const backlogMax = 64 << 20
 
 // Errors of writes.
 var (
 	// errOverwritten means that another leader's entries replaced the write in the log.
 	errOverwritten = errors.New("another leader's entries took their place")
-	// errNotLeading is returned for requests that reach a node that does not lead. Nothing was proposed, so the caller can retry.
+	// errNotLeading is returned for requests that reach a node that does not lead. Nothing was
+	// proposed, so the caller can retry.
 	errNotLeading = target.ErrNoLeader
 )
 
@@ -115,8 +117,8 @@ func (n *node) Running() bool {
 	}
 }
 
-// run drives the node until it is closed or fails. It yields first so that clients and nodes about to send can do so:
-// one Ready then carries hundreds of entries instead of a handful.
+// run drives the node until it is closed or fails. It yields first so that clients and nodes about
+// to send can do so: one Ready then carries hundreds of entries instead of a handful.
 func (n *node) run(campaign bool) {
 	defer close(n.done)
 	if n.applier != nil {
@@ -252,7 +254,8 @@ func (n *node) handle() error {
 	if n.appender != nil {
 		return n.route(ready.Messages)
 	}
-	// A leader may send appends before it has saved them. Other messages promise saved state, so they wait for it.
+	// A leader may send appends before it has saved them. Other messages promise saved state, so
+	// they wait for it.
 	n.send(ready.Messages, true)
 	if err := n.log.save(ready.HardState, ready.Entries); err != nil {
 		return err
@@ -266,8 +269,8 @@ func (n *node) handle() error {
 	return nil
 }
 
-// route passes on the messages of a Ready with asynchronous storage writes. The library has attached
-// those that must wait for a sync to the appends.
+// route passes on the messages of a Ready with asynchronous storage writes. The library has
+// attached those that must wait for a sync to the appends.
 func (n *node) route(messages []message) error {
 	for _, m := range messages {
 		switch to := receiver(m); to {
@@ -297,7 +300,8 @@ func (n *node) send(messages []message, early bool) {
 	}
 }
 
-// apply applies committed entries to the state machine and answers their writes, or leaves them to the applier.
+// apply applies committed entries to the state machine and answers their writes, or leaves them to
+// the applier.
 func (n *node) apply(entries []entry) error {
 	if n.applier != nil {
 		n.applier.add(entries)
@@ -339,7 +343,8 @@ func (n *node) finish(entries []entry) error {
 	return n.log.compact(last)
 }
 
-// answer answers the write that an entry completes. The entries of a term in which this node leads are its writes, in their order.
+// answer answers the write that an entry completes. The entries of a term in which this node leads
+// are its writes, in their order.
 func (n *node) answer(term, index uint64) {
 	for len(n.waiting) > 0 && n.waiting[0].term <= term {
 		w := n.waiting[0]

@@ -10,8 +10,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// Limits on outstanding ReadIndex requests. In memory, a limit of one lets more reads share the next request. With a
-// WAL each response waits for syncs, and a limit of one would make a new read wait for those of two requests.
+// Limits on outstanding ReadIndex requests. In memory, a limit of one lets more reads share the
+// next request. With a WAL each response waits for syncs, and a limit of one would make a new read
+// wait for those of two requests.
 const (
 	questionsInMemory = 1
 	questionsDurable  = 8
@@ -89,8 +90,8 @@ func (n *node) ask() {
 	n.raw.ReadIndex(r.question())
 }
 
-// confirm records the read indexes that the library returned. It ignores those for rounds that ended with an earlier
-// leadership.
+// confirm records the read indexes that the library returned. It ignores those for rounds that
+// ended with an earlier leadership.
 func (n *node) confirm(states []raft.ReadState) {
 	for _, s := range states {
 		number := binary.LittleEndian.Uint64(s.RequestCtx)
@@ -102,8 +103,8 @@ func (n *node) confirm(states []raft.ReadState) {
 	}
 }
 
-// answerReads ends the rounds whose index is applied. If the node lost leadership, it also fails the unconfirmed ones,
-// which will never get an index.
+// answerReads ends the rounds whose index is applied. If the node lost leadership, it also fails
+// the unconfirmed ones, which will never get an index.
 func (n *node) answerReads() {
 	left := n.reads.asked[:0]
 	for _, r := range n.reads.asked {

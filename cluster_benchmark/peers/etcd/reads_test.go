@@ -110,8 +110,9 @@ func answered(r *round) bool {
 	}
 }
 
-// TestReadsAreConfirmedTogether checks that waiting reads share one request, confirmed by a quorum (by index)
-// or by the leader alone (by lease), and that a later read is not served by an earlier request's response.
+// TestReadsAreConfirmedTogether checks that waiting reads share one request, confirmed by a quorum
+// (by index) or by the leader alone (by lease), and that a later read is not served by an earlier
+// request's response.
 func TestReadsAreConfirmedTogether(t *testing.T) {
 	for _, reading := range []raft.ReadOnlyOption{raft.ReadOnlySafe, raft.ReadOnlyLeaseBased} {
 		c := newTrio(t, reading)
@@ -136,7 +137,8 @@ func TestReadsAreConfirmedTogether(t *testing.T) {
 	}
 }
 
-// TestReadWaitsForItsIndex checks that a confirmed read is not answered until the entry at its index is applied.
+// TestReadWaitsForItsIndex checks that a confirmed read is not answered until the entry at its
+// index is applied.
 func TestReadWaitsForItsIndex(t *testing.T) {
 	c := newTrio(t, raft.ReadOnlySafe)
 	leader := c.nodes[0]
@@ -155,8 +157,8 @@ func TestReadWaitsForItsIndex(t *testing.T) {
 	}
 }
 
-// TestReadSeesWhatWasCommitted checks that a read sees a write that was committed but not yet applied when the read
-// began.
+// TestReadSeesWhatWasCommitted checks that a read sees a write that was committed but not yet
+// applied when the read began.
 func TestReadSeesWhatWasCommitted(t *testing.T) {
 	for _, reading := range []raft.ReadOnlyOption{raft.ReadOnlySafe, raft.ReadOnlyLeaseBased} {
 		c := newTrio(t, reading)
@@ -180,8 +182,8 @@ func TestReadSeesWhatWasCommitted(t *testing.T) {
 	}
 }
 
-// TestDeposedLeaderIsNotRead checks that a partitioned leader, unaware that another node accepts writes, never answers
-// reads from its stale state.
+// TestDeposedLeaderIsNotRead checks that a partitioned leader, unaware that another node accepts
+// writes, never answers reads from its stale state.
 func TestDeposedLeaderIsNotRead(t *testing.T) {
 	c := newTrio(t, raft.ReadOnlySafe)
 	old := c.nodes[0]

@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestStorage checks that saved entries survive a restart in the WAL, and that entries applied by all nodes leave
-// memory.
+// TestStorage checks that saved entries survive a restart in the WAL, and that entries applied by
+// all nodes leave memory.
 func TestStorage(t *testing.T) {
 	const keep, last = 10, 100
 	everyone := uint64(firstIndex)

@@ -10,7 +10,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Adapters for raft 3.6, whose messages are plain gogo protobuf structs. words_3_7.go defines the same names for 3.7.
+// Adapters for raft 3.6, whose messages are plain gogo protobuf structs. words_3_7.go defines the
+// same names for 3.7.
 
 const targetName = "etcd"
 

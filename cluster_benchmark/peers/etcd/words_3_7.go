@@ -9,8 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Adapters for raft 3.7, whose messages are pointers to Google protobuf structs. words_3_6.go defines the same names
-// for 3.6.
+// Adapters for raft 3.7, whose messages are pointers to Google protobuf structs. words_3_6.go
+// defines the same names for 3.6.
 
 const targetName = "etcd-new"
 

@@ -23,7 +23,8 @@ var open = opener(openNode).cluster
 
 func (start opener) alone(cfg peers.NodeConfig) (peers.Standalone, error) { return start(cfg) }
 
-// cluster starts the nodes and waits for a leader. The program ends after an error, and the nodes with it.
+// cluster starts the nodes and waits for a leader. The program ends after an error, and the nodes
+// with it.
 func (start opener) cluster(ctx context.Context, s setting.Scenario, site target.Site) (target.Target, error) {
 	configs, err := peers.NodeConfigs(s, site)
 	if err != nil {

@@ -39,7 +39,8 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an error.
+// TestCloseAnswersWhatWaits closes the cluster with writes in flight: each must get a result or an
+// error.
 func TestCloseAnswersWhatWaits(t *testing.T) {
 	c, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 4, Store: setting.StoreMemory, Net: setting.NetTCP}, target.Site{Dir: t.TempDir()})
 	if err != nil {
@@ -48,8 +49,8 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 	targettest.CloseWithWritesInFlight(t, c, func(err error) bool { return errors.Is(err, raft.ErrNotLeader) })
 }
 
-// TestWhatCouldNotHappen checks that writes refused before the append are distinguished from those that may still be
-// committed.
+// TestWhatCouldNotHappen checks that writes refused before the append are distinguished from those
+// that may still be committed.
 func TestWhatCouldNotHappen(t *testing.T) {
 	opened, err := open(t.Context(), setting.Scenario{Nodes: 3, Clients: 1, Store: setting.StoreMemory, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// diskSnapshotCheck is how often the library compares the new entries with its threshold, with up to as much again at
-// random. It is short, so that the number of entries decides when a snapshot is taken, as for the other libraries.
+// diskSnapshotCheck is how often the library compares the new entries with its threshold, with up
+// to as much again at random. It is short, so that the number of entries decides when a snapshot is
+// taken, as for the other libraries.
 const diskSnapshotCheck = 100 * time.Millisecond
 
 // openOnDisk starts a node whose state is in pebble.
@@ -64,8 +65,8 @@ func (m diskMachine) ApplyBatch(logs []*raft.Log) []any {
 // Apply implements [raft.FSM]. The library calls ApplyBatch instead.
 func (m diskMachine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
-// Snapshot starts a flush of the database. The library applies nothing during this call, so the wait
-// belongs in Persist.
+// Snapshot starts a flush of the database. The library applies nothing during this call, so the
+// wait belongs in Persist.
 func (m diskMachine) Snapshot() (raft.FSMSnapshot, error) {
 	wait, err := m.db.StartSync()
 	return flush(wait), err

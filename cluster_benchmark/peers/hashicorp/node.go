@@ -30,7 +30,8 @@ const (
 	logsKept         = 262_144 // behind a snapshot; a node that lags further cannot catch up
 	snapshotAfter    = 131_072
 	snapshotEvery    = 2 * time.Second
-	// cacheEntries is the number of newest entries served from memory instead of the WAL. It covers several of the largest appends.
+	// cacheEntries is the number of newest entries served from memory instead of the WAL. It covers
+	// several of the largest appends.
 	cacheEntries = 16_384
 )
 
@@ -61,7 +62,8 @@ func openNode(cfg peers.NodeConfig) (*node, error) {
 	return startNode(cfg, config(serverID(cfg.ID)), machine{cfg.Machine}, raft.NewDiscardSnapshotStore())
 }
 
-// startNode starts a node. All nodes bootstrap with the same membership. The program ends after an error.
+// startNode starts a node. All nodes bootstrap with the same membership. The program ends after an
+// error.
 func startNode(cfg peers.NodeConfig, settings *raft.Config, fsm raft.BatchingFSM, snapshots raft.SnapshotStore) (*node, error) {
 	n := &node{Machine: cfg.Machine, counts: metrics.NewAtomicCollector(wal.MetricDefinitions)}
 	if err := errors.Join(n.listen(cfg), n.openLog(cfg.Dir)); err != nil {
@@ -153,7 +155,8 @@ func (n *node) Transfer(_ context.Context, to codec.NodeID) error {
 // Done implements [peers.Standalone]. The library panics if it can't go on.
 func (n *node) Done() <-chan struct{} { return nil }
 
-// Close answers all pending writes and stops the node. A leader without a majority soon steps down and answers its callers.
+// Close answers all pending writes and stops the node. A leader without a majority soon steps down
+// and answers its callers.
 func (n *node) Close() error {
 	n.Futures.Close()
 	return n.stop()
@@ -170,18 +173,20 @@ func (n *node) stop() error {
 // Leads implements [peers.Node].
 func (n *node) Leads() bool { return n.raft.State() == raft.Leader }
 
-// Read implements [target.Node]. The library has no reads; its barrier is committed after everything before it.
+// Read implements [target.Node]. The library has no reads; its barrier is committed after
+// everything before it.
 func (n *node) Read(context.Context) (codec.Index, error) {
 	err := n.raft.Barrier(callTimeout).Error()
 	return n.Last(), err
 }
 
-// apply passes a write to the library, which retains its input, while the caller reuses data. The timeout limits the wait for
-// room in the library's queue.
+// apply passes a write to the library, which retains its input, while the caller reuses data. The
+// timeout limits the wait for room in the library's queue.
 func (n *node) apply(data []byte, timeout time.Duration) (raft.ApplyFuture, error) {
 	future := n.raft.Apply(bytes.Clone(data), timeout)
-	// A future that is no pointer only carries an error. The library offers no other way to see that without blocking, and a caller whose
-	// deadline has just passed must learn that its write was refused.
+	// A future that is no pointer only carries an error. The library offers no other way to see
+	// that without blocking, and a caller whose deadline has just passed must learn that its write
+	// was refused.
 	if timeout > 0 && reflect.TypeOf(future).Kind() != reflect.Pointer {
 		return nil, future.Error()
 	}

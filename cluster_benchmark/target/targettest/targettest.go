@@ -70,14 +70,16 @@ func Form(t *testing.T, open Open, s setting.Scenario, logCounts bool) {
 		one.PutPerS, one.Latency, one.EntriesPerFrame, one.WALSyncs, one.Errors, one.FirstError)
 }
 
-// PlayNode runs the program's main function if a test has started this binary as a node. Call it first in TestMain.
+// PlayNode runs the program's main function if a test has started this binary as a node. Call it
+// first in TestMain.
 func PlayNode(main func()) {
 	if len(os.Args) > 1 && os.Args[1] == node.ChildCommand {
 		main()
 	}
 }
 
-// Deployed is [Form] for a library with a process per node, with remote clients and with embedded ones.
+// Deployed is [Form] for a library with a process per node, with remote clients and with embedded
+// ones.
 func Deployed(t *testing.T, library string, open Open, logCounts bool) {
 	t.Helper()
 	s := setting.Scenario{
@@ -89,7 +91,8 @@ func Deployed(t *testing.T, library string, open Open, logCounts bool) {
 	Form(t, open, s, false)
 }
 
-// Forwarding is [Form] for a library that forwards writes, with clients and deadlines at all nodes, in this process and in one each.
+// Forwarding is [Form] for a library that forwards writes, with clients and deadlines at all nodes,
+// in this process and in one each.
 func Forwarding(t *testing.T, library string, open Open) {
 	t.Helper()
 	s := setting.Scenario{
@@ -101,8 +104,8 @@ func Forwarding(t *testing.T, library string, open Open) {
 	Form(t, open, s, false)
 }
 
-// Overload offers a target a hundred times its capacity, with deadlines. Writes must fail to be answered, and the safety check must hold once
-// the backlog is applied.
+// Overload offers a target a hundred times its capacity, with deadlines. Writes must fail to be
+// answered, and the safety check must hold once the backlog is applied.
 func Overload(t *testing.T, open Open) {
 	t.Helper()
 	s := setting.Scenario{
@@ -128,8 +131,9 @@ func Overload(t *testing.T, open Open) {
 	t.Error("no run was overloaded and proven safe")
 }
 
-// CloseWithWritesInFlight closes a target while it is written to: each write must get a result or an error. isRefusal accepts the library's own
-// errors before that, since a stalled machine triggers an election. Each function in beside uses the target until that is closed.
+// CloseWithWritesInFlight closes a target while it is written to: each write must get a result or
+// an error. isRefusal accepts the library's own errors before that, since a stalled machine
+// triggers an election. Each function in beside uses the target until that is closed.
 func CloseWithWritesInFlight(t *testing.T, c target.Target, isRefusal func(error) bool, beside ...func()) {
 	t.Helper()
 	p, err := c.Proposer()

@@ -1,4 +1,5 @@
-// Command member is the node in tests of upgrades: that of package cluster_benchmark/member, with the engine of the commit in which it is built.
+// Command member is the node in tests of upgrades: that of package cluster_benchmark/member, with
+// the engine of the commit in which it is built.
 //
 //	member CONFIG
 //

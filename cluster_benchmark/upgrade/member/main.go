@@ -51,7 +51,8 @@ func run(args []string) error {
 	cfg := engine.Config{
 		NodeID: s.ID, ClusterID: "upgrade", Dir: s.Dir, Listen: s.Listen, WALBackend: s.Backend, Compression: s.Compression,
 		SessionsMax: s.SessionsMax,
-		// Small, so that files end and snapshots have several pieces. Only the snapshots that a test asks for purge the log.
+		// Small, so that files end and snapshots have several pieces. Only the snapshots that a
+		// test asks for purge the log.
 		SegmentBytes: 16 << 10, SnapshotChunkBytes: 1 << 10, Snapshot: engine.SnapshotPolicy{Bytes: -1}, Keep: engine.LogKeep{Entries: -1},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}

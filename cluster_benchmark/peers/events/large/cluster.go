@@ -119,7 +119,8 @@ func (c *cluster) reopen(sendRate int) {
 		c.start(i, "")
 	}
 	c.catchUp()
-	// Node 1 may have passed its leadership on while it replayed its log, and the driver asks no other.
+	// Node 1 may have passed its leadership on while it replayed its log, and the driver asks no
+	// other.
 	for i := range c.nodes {
 		c.do(i, "Yield")
 	}

@@ -17,11 +17,13 @@
 // # Measurements
 //
 //   - reboot: a follower is killed and misses more writes than the default Keep covers. The leader
-//     takes a snapshot, which purges its log. The time runs from the start of the follower's process
-//     until it has caught up. Reboots come first, since their writes also give pebble several levels.
+//     takes a snapshot, which purges its log. The time runs from the start of the follower's
+//     process until it has caught up. Reboots come first, since their writes also give pebble
+//     several levels.
 //   - rate: 256 clients wait for their writes, in interleaved rounds. The time ends when all nodes
 //     have applied them. Compactions that are left over finish between the rounds.
-//   - snapshot: the leader takes one. For pebble that is a flush; only a replacement needs all keys.
+//   - snapshot: the leader takes one. For pebble that is a flush; only a replacement needs all
+//     keys.
 //   - restart: a follower takes a snapshot, and is killed and started at once.
 //   - replacement: an empty node takes the place of a killed one. A leader in memory sends the
 //     snapshot that it has, whereas one on pebble must write it first.

@@ -5,8 +5,9 @@
 //	committed writes -> [DB.Add] -> [DB.Commit] -> eventlog.Log.Apply -> one batch in pebblestate
 //
 // It is the state machine of examples/events, with the defaults of its package pebblestate. Every
-// write becomes an event, and none expires. Pebble's write-ahead log is off, since the Raft log does
-// its job: the state becomes durable when a snapshot flushes the memtables.
+// write becomes an event, and none expires. Pebble's write-ahead log is off, since the Raft log
+// does its job: the state becomes durable when a snapshot flushes the memtables.
 //
-// [DB.Close] reads all events back and compares their checksum with that of the writes that were added.
+// [DB.Close] reads all events back and compares their checksum with that of the writes that were
+// added.
 package state
