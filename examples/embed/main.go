@@ -70,7 +70,8 @@ func run(ctx context.Context, id, port int) error {
 		return err
 	}
 
-	// Submit returns when the write is on the disks of two nodes and applied. Forward sends it to the leader.
+	// Submit returns when the write is on the disks of two nodes and applied. Forward sends it to
+	// the leader.
 	write := fmt.Sprintf("last=node %d", id)
 	if _, err := node.Submit(ctx, engine.Proposal{Data: []byte(write), Forward: true}); err != nil {
 		return err

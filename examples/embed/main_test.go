@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestExampleRuns runs the program's three nodes as the guide says, stops them, and starts them again, one of them without
-// its data.
+// TestExampleRuns runs the program's three nodes as the guide says, stops them, and starts them
+// again, one of them without its data.
 func TestExampleRuns(t *testing.T) {
 	binary, err := os.Executable()
 	if err != nil {

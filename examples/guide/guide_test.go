@@ -22,8 +22,8 @@ func readText(t *testing.T, path string) string {
 	return string(data)
 }
 
-// TestGuideLeadsHere: a reader who starts with examples/embed and follows the guide gets this program,
-// except for released.go.
+// TestGuideLeadsHere: a reader who starts with examples/embed and follows the guide gets this
+// program, except for released.go.
 func TestGuideLeadsHere(t *testing.T) {
 	guide := readText(t, "../../docs/guide.md")
 	for _, file := range []string{"snapshot.go", "server.go", "store_test.go"} {

@@ -51,9 +51,9 @@ type Snapshots interface {
 // uses the node whose log is the newest. That log does not say which entries were committed, so
 // all of them take effect. See [engine.ImportState] for the rest.
 //
-// To verify the program's snapshots, Import restores one into a second FSM and compares the digests.
-// It opens no port, although cfg has the node's addresses. If Listen has no host, set Advertise, or
-// the first leader has no address until a second node joins.
+// To verify the program's snapshots, Import restores one into a second FSM and compares the
+// digests. It opens no port, although cfg has the node's addresses. If Listen has no host, set
+// Advertise, or the first leader has no address until a second node joins.
 func Import(cfg engine.Config, p Program, dirs ...string) error {
 	var nodes []Stores
 	for _, dir := range dirs {
@@ -136,8 +136,8 @@ func ImportStores(cfg engine.Config, p Program, nodes ...Stores) error {
 	return engine.ImportState(cfg, second, bufio.NewReader(io.NewSectionReader(file, 0, size)), engine.Index(applied), ownAddress(cfg))
 }
 
-// ownAddress returns where peers reach the node. It is "" if that is known only once the node listens;
-// the membership then gets the address with its second member.
+// ownAddress returns where peers reach the node. It is "" if that is known only once the node
+// listens; the membership then gets the address with its second member.
 func ownAddress(cfg engine.Config) string {
 	listen := cfg.Listen
 	if cfg.Listener != nil {

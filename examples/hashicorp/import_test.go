@@ -89,8 +89,8 @@ func atLeader[N any](t *testing.T, nodes []N, call func(N) error) (leader N) {
 	return leader
 }
 
-// fillOldCluster returns the last leader of a stopped cluster, whose state is partly in a snapshot and partly in the log,
-// and the directories of all nodes.
+// fillOldCluster returns the last leader of a stopped cluster, whose state is partly in a snapshot
+// and partly in the log, and the directories of all nodes.
 func fillOldCluster(t *testing.T, newTransport func(node int) *raft.NetworkTransport) (_ *oldNode, dirs []string) {
 	nodes := startOldCluster(t, newTransport)
 	write := func(from, to int) {

@@ -205,7 +205,8 @@ func TestReplicaKnowsItsLastContact(t *testing.T) {
 	})
 }
 
-// The settings that the manual gives for the defaults of hashicorp/raft, whose threshold is 8,192 entries.
+// The settings that the manual gives for the defaults of hashicorp/raft, whose threshold is 8,192
+// entries.
 func TestDefaultsCarriedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := site.New(t, site.Spec{})

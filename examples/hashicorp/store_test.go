@@ -11,7 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// store is a key-value store as programs on hashicorp/raft write it. The version of a value is the index of its entry.
+// store is a key-value store as programs on hashicorp/raft write it. The version of a value is the
+// index of its entry.
 type store struct {
 	mu     sync.Mutex
 	values map[string]versioned

@@ -29,7 +29,8 @@ type manifest struct {
 	rescue   *corev1.Pod
 }
 
-// read decodes the manifest strictly: unknown and repeated fields are errors, as with kubectl apply --validate=strict.
+// read decodes the manifest strictly: unknown and repeated fields are errors, as with kubectl apply
+// --validate=strict.
 func read(t *testing.T) (m manifest) {
 	t.Helper()
 	scheme := runtime.NewScheme()

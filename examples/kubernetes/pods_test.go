@@ -26,8 +26,8 @@ import (
 // podsMax is how many pods the test starts.
 const podsMax = 5
 
-// pods are the containers of the manifest as processes on this machine. Their arguments have loopback addresses instead of names, and folders
-// instead of volumes.
+// pods are the containers of the manifest as processes on this machine. Their arguments have
+// loopback addresses instead of names, and folders instead of volumes.
 type pods struct {
 	*testing.T
 	node        *corev1.Container
@@ -60,7 +60,8 @@ func newPods(t *testing.T) *pods {
 	if out, err := buildOnce(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	// The command finds the other pods by the distance between a pod's two ports, so that must not vary.
+	// The command finds the other pods by the distance between a pod's two ports, so that must not
+	// vary.
 	first := loopback.Ports(t, 2*podsMax)
 	for pod := range podsMax {
 		p.peers = append(p.peers, fmt.Sprint("127.0.0.1:", first+2*pod))
@@ -159,7 +160,8 @@ func (p *pods) run(args []string) []byte {
 	return out
 }
 
-// waitVoters waits until that many voters are members, and all pods that run are ready by their probe.
+// waitVoters waits until that many voters are members, and all pods that run are ready by their
+// probe.
 func (p *pods) waitVoters(count int) {
 	p.Helper()
 	for limit := time.Now().Add(time.Minute); ; {
@@ -198,8 +200,8 @@ func (p *pods) get(pod int, path string) int {
 	return answer.StatusCode
 }
 
-// restartAll runs the upgrade loop of README.md with a stand-in for kubectl, and returns the pods that it
-// deleted. timeout replaces that of the README.
+// restartAll runs the upgrade loop of README.md with a stand-in for kubectl, and returns the pods
+// that it deleted. timeout replaces that of the README.
 func (p *pods) restartAll(timeout string) (deleted []int, err error) {
 	p.Helper()
 	readme, err := os.ReadFile("README.md")

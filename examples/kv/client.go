@@ -122,8 +122,8 @@ func call(ctx context.Context, name string, args []string) error {
 	return err
 }
 
-// once sends a write in a session of its own, so that it takes effect once, even if it is sent several times.
-// Afterwards the session is closed, whatever the answer is.
+// once sends a write in a session of its own, so that it takes effect once, even if it is sent
+// several times. Afterwards the session is closed, whatever the answer is.
 func (c *client) once(ctx context.Context, r request) error {
 	id, err := c.ask(ctx, request{method: "POST", path: "/sessions"})
 	if err != nil {
@@ -170,8 +170,9 @@ func (r reply) result() (string, error) {
 	return "", errors.New(strings.TrimSpace(r.body))
 }
 
-// ask repeats a request until a node answers. It asks the next node when one fails or is slow, and still
-// accepts the slow one's answer. Requests must therefore be safe to repeat, even concurrently.
+// ask repeats a request until a node answers. It asks the next node when one fails or is slow, and
+// still accepts the slow one's answer. Requests must therefore be safe to repeat, even
+// concurrently.
 func (c *client) ask(ctx context.Context, r request) (string, error) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
@@ -227,8 +228,8 @@ func (c *client) ask(ctx context.Context, r request) (string, error) {
 	return "", fmt.Errorf("%w within %v%s", errNoAnswer, c.timeout, c.lastWords(said))
 }
 
-// lastWords lists the last answer of each node. Only the leader knows why a request failed, and any of them may be
-// the leader.
+// lastWords lists the last answer of each node. Only the leader knows why a request failed, and any
+// of them may be the leader.
 func (c *client) lastWords(said []string) string {
 	var lines string
 	for i, words := range said {

@@ -35,7 +35,8 @@ func (d *delayedNodes) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// TestHangingNodes: a write is three requests. A hanging node delays only the first one, and briefly.
+// TestHangingNodes: a write is three requests. A hanging node delays only the first one, and
+// briefly.
 func TestHangingNodes(t *testing.T) {
 	const hangs, slow = time.Hour, 4 * time.Second
 	for name, c := range map[string]struct {

@@ -1,5 +1,5 @@
-// Command kv is a replicated key-value store. Each node is a process with its own data directory, a listener for the
-// other nodes, and an HTTP API for clients.
+// Command kv is a replicated key-value store. Each node is a process with its own data directory, a
+// listener for the other nodes, and an HTTP API for clients.
 //
 //	kv put, get, cas, del                               (client.go)
 //	      | HTTP, any node
@@ -12,8 +12,9 @@
 //	      v
 //	the other nodes
 //
-// Read store.go first: it is the state machine, with its commands and snapshots. server.go turns requests into
-// proposals and reads, and errors into HTTP statuses. guard.go keeps out clients that could block others, within the limit
-// from descriptors_unix.go. main.go has the commands
-// and their flags, released.go those that command millrace has replaced. README.md shows how to run a cluster. Command engine/millrace operates it.
+// Read store.go first: it is the state machine, with its commands and snapshots. server.go turns
+// requests into proposals and reads, and errors into HTTP statuses. guard.go keeps out clients that
+// could block others, within the limit from descriptors_unix.go. main.go has the commands and their
+// flags, released.go those that command millrace has replaced. README.md shows how to run a
+// cluster. Command engine/millrace operates it.
 package main

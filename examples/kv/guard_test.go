@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// TestWebPagesAreKeptOut: requests from web pages of other origins read and change nothing, and values are never shown as pages.
+// TestWebPagesAreKeptOut: requests from web pages of other origins read and change nothing, and
+// values are never shown as pages.
 func TestWebPagesAreKeptOut(t *testing.T) {
 	w := startWeb(t, 0)
 	w.ask(request{method: "PUT", path: keyPath("k"), body: "<script>alert(1)</script>"})
@@ -139,7 +140,8 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error   { return nil }
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// TestSlowClients: clients that send a request too slowly, or don't read the answer, are disconnected.
+// TestSlowClients: clients that send a request too slowly, or don't read the answer, are
+// disconnected.
 func TestSlowClients(t *testing.T) {
 	for name, said := range map[string]string{
 		"nothing":       "",

@@ -165,7 +165,8 @@ func parseID(text string) (uint64, error) {
 	return id, nil
 }
 
-// answerClients serves HTTP, with TLS unless protected is nil, until ctx ends or the node stops. It then completes the requests in progress.
+// answerClients serves HTTP, with TLS unless protected is nil, until ctx ends or the node stops. It
+// then completes the requests in progress.
 func answerClients(ctx context.Context, address *net.TCPAddr, s *server, protected *tls.Config, clientsMax int) error {
 	listener, err := net.ListenTCP("tcp", address)
 	if err != nil {

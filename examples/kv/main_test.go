@@ -195,7 +195,8 @@ func (c *cluster) leader(nodes []int) int {
 	return 0
 }
 
-// exactlyOnce repeats a swap, like a client that got no answer to the first one. It must take effect once.
+// exactlyOnce repeats a swap, like a client that got no answer to the first one. It must take
+// effect once.
 func (c *cluster) exactlyOnce(nodes []int) {
 	c.Helper()
 	client := patientClient(c.addresses(nodes))
@@ -259,8 +260,8 @@ func without(nodes []int, id int) []int {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n int) bool { return n == id })
 }
 
-// TestThreeProcesses follows README.md and then kills nodes: the leader is killed and returns, another node loses its
-// disk and is replaced by a fourth, and all nodes end cleanly.
+// TestThreeProcesses follows README.md and then kills nodes: the leader is killed and returns,
+// another node loses its disk and is replaced by a fourth, and all nodes end cleanly.
 func TestThreeProcesses(t *testing.T) {
 	t.Parallel()
 	c, all := build(t), []int{1, 2, 3}

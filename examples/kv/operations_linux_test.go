@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// pageBlocks returns the commands of a section of a Markdown page, block by block, and the output that it shows.
+// pageBlocks returns the commands of a section of a Markdown page, block by block, and the output
+// that it shows.
 func pageBlocks(t *testing.T, page, section string) (commands, shown []string) {
 	t.Helper()
 	_, text, found := strings.Cut(page, "# "+section+"\n")
@@ -47,13 +48,15 @@ var (
 	renamed = regexp.MustCompile(`\bcluster kv[0-9]+`)
 )
 
-// alike returns a line of output without what differs between two runs: numbers, roles, the cluster's name, and the width of columns.
+// alike returns a line of output without what differs between two runs: numbers, roles, the
+// cluster's name, and the width of columns.
 func alike(line string) string {
 	line = renamed.ReplaceAllString(role.ReplaceAllString(strings.TrimSpace(line), "ROLE"), "cluster kv")
 	return varying.ReplaceAllString(spaces.ReplaceAllString(line, " "), "N")
 }
 
-// prelude keeps the nodes' network and processes apart from the machine's, builds nothing, and makes a command that fails end the run.
+// prelude keeps the nodes' network and processes apart from the machine's, builds nothing, and
+// makes a command that fails end the run.
 const prelude = `set -eE -o pipefail
 trap 'echo "FAILED: $BASH_COMMAND"' ERR
 ip link set lo up
@@ -149,7 +152,8 @@ func TestOperationsPage(t *testing.T) {
 	}
 }
 
-// TestStopSparesOtherPrograms: after a reboot, the ID of a node's process may belong to another program.
+// TestStopSparesOtherPrograms: after a reboot, the ID of a node's process may belong to another
+// program.
 func TestStopSparesOtherPrograms(t *testing.T) {
 	t.Parallel()
 	data, err := os.ReadFile("../../docs/operations.md")
@@ -206,7 +210,8 @@ unit 3
 `)
 }
 
-// TestLargerDiskIsWritable: the unit's sandbox must include the directory to which "Full disk" moves the data.
+// TestLargerDiskIsWritable: the unit's sandbox must include the directory to which "Full disk"
+// moves the data.
 func TestLargerDiskIsWritable(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations.md")
 	if err != nil {
@@ -223,7 +228,8 @@ func TestLargerDiskIsWritable(t *testing.T) {
 	}
 }
 
-// runApart runs a script with a network and processes of its own: the page uses fixed ports, and the processes end with the script.
+// runApart runs a script with a network and processes of its own: the page uses fixed ports, and
+// the processes end with the script.
 func runApart(t *testing.T, script string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

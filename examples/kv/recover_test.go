@@ -31,7 +31,8 @@ func TestRecoverAfterAllWereKilled(t *testing.T) {
 	tool := buildTool(t)
 	run := func(args ...string) string {
 		t.Helper()
-		// A command that takes over a second also shows its progress, which is no part of its result.
+		// A command that takes over a second also shows its progress, which is no part of its
+		// result.
 		var progress strings.Builder
 		command := exec.Command(tool, args...)
 		command.Stderr = &progress

@@ -17,8 +17,9 @@ import (
 	"github.com/millrace/millrace/engine/admin"
 )
 
-// The routes and commands with which versions before 0.3 operated a cluster. Scripts and old binaries still use them. Each is a request to package
-// engine/admin, or a call of the engine; command millrace does more.
+// The routes and commands with which versions before 0.3 operated a cluster. Scripts and old
+// binaries still use them. Each is a request to package engine/admin, or a call of the engine;
+// command millrace does more.
 
 // released answers the routes.
 type released struct {

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// TestReleasedCommandsAndRoutes: what versions before 0.3 documented works with the same flags, answers and exit codes.
+// TestReleasedCommandsAndRoutes: what versions before 0.3 documented works with the same flags,
+// answers and exit codes.
 func TestReleasedCommandsAndRoutes(t *testing.T) {
 	t.Parallel()
 	c, all := build(t), []int{1, 2, 3}

@@ -26,8 +26,8 @@ type web struct {
 	clients []*httptest.Server
 }
 
-// startWeb starts a cluster of three nodes. With an electionTimeout of 0, the first node stays the leader, however
-// slow the machine is.
+// startWeb starts a cluster of three nodes. With an electionTimeout of 0, the first node stays the
+// leader, however slow the machine is.
 func startWeb(t *testing.T, electionTimeout time.Duration) *web {
 	t.Helper()
 	stays := electionTimeout == 0
@@ -154,8 +154,8 @@ func TestReadTakesNoSerial(t *testing.T) {
 	w.want(leader, request{method: "GET", path: keyPath("k"), session: session}, http.StatusOK, "new")
 }
 
-// TestReadWithoutQuorum: a node that can't tell whether it is up to date answers a read with 503, because another
-// node may know.
+// TestReadWithoutQuorum: a node that can't tell whether it is up to date answers a read with 503,
+// because another node may know.
 func TestReadWithoutQuorum(t *testing.T) {
 	w := startWeb(t, 0)
 	w.ask(request{method: "PUT", path: keyPath("k"), body: "v"})
@@ -178,7 +178,8 @@ func TestReadWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestKeysAreKept: every key is distinct, even if it would be normalized in a path or cut in a query.
+// TestKeysAreKept: every key is distinct, even if it would be normalized in a path or cut in a
+// query.
 func TestKeysAreKept(t *testing.T) {
 	w := startWeb(t, 0)
 	keys := []string{
@@ -243,8 +244,8 @@ func TestHalvesOfACharacterAreRefused(t *testing.T) {
 	}
 }
 
-// TestWriteEndsItsSession: each write of the command line adds three entries to the log, whatever the answer is, and
-// the last one closes the session.
+// TestWriteEndsItsSession: each write of the command line adds three entries to the log, whatever
+// the answer is, and the last one closes the session.
 func TestWriteEndsItsSession(t *testing.T) {
 	w := startWeb(t, 0)
 	c := patientClient(w.addresses())
@@ -277,7 +278,8 @@ func TestWriteEndsItsSession(t *testing.T) {
 	}
 }
 
-// TestEachNodesReasonIsTold: the error contains the last answer of each node, including that of the leader.
+// TestEachNodesReasonIsTold: the error contains the last answer of each node, including that of the
+// leader.
 func TestEachNodesReasonIsTold(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

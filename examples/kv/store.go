@@ -27,15 +27,16 @@ type answer struct {
 	Value string
 }
 
-// store is the state machine: a map that is changed only by committed commands, so that it is the same on all nodes.
-// It is a copy-on-write tree, since cloning a Go map with millions of keys would stop the writes.
+// store is the state machine: a map that is changed only by committed commands, so that it is the
+// same on all nodes. It is a copy-on-write tree, since cloning a Go map with millions of keys would
+// stop the writes.
 type store struct {
 	mu     sync.RWMutex // requests read while the node applies entries
 	values btree.Map[string, string]
 }
 
-// Apply applies committed entries in order. An error stops the node, because skipping an entry would make it differ
-// from the others.
+// Apply applies committed entries in order. An error stops the node, because skipping an entry
+// would make it differ from the others.
 func (s *store) Apply(entries []engine.Entry, results []engine.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -59,7 +59,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// TestSnapshot: a snapshot contains the map as it was captured, even if commands are applied while it is written.
+// TestSnapshot: a snapshot contains the map as it was captured, even if commands are applied while
+// it is written.
 func TestSnapshot(t *testing.T) {
 	s := new(store)
 	s.applyAll(t, command{Op: "put", Key: "a", Value: "1"}, command{Op: "put", Key: "b\n\"", Value: "ü\x00"})

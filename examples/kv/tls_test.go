@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TestCertificates: with certificates, a node serves clients and operators that have one, and nobody else.
+// TestCertificates: with certificates, a node serves clients and operators that have one, and
+// nobody else.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	c := build(t)

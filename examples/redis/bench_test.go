@@ -21,9 +21,10 @@ var loads = []struct{ name, options string }{
 	{"50 clients, pipelines of 16", "-c 50 -P 16 -n 200000"},
 }
 
-// BenchmarkAgainstRedis compares this program, three nodes with a log each, with one redis-server that syncs its log before each answer. The
-// servers take turns, so that all have the same of what else the machine does. It prints the median, the least and the most of six rounds, after
-// one to warm up:
+// BenchmarkAgainstRedis compares this program, three nodes with a log each, with one redis-server
+// that syncs its log before each answer. The servers take turns, so that all have the same of what
+// else the machine does. It prints the median, the least and the most of six rounds, after one to
+// warm up:
 //
 //	go test -run '^$' -bench AgainstRedis -benchtime 6x
 //

@@ -49,8 +49,8 @@ type inquiry struct {
 	answers [][]byte
 }
 
-// requestBytesMax is the size from which on the commands of a pipeline go into another request, so that large ones don't add up to more than
-// the engine accepts.
+// requestBytesMax is the size from which on the commands of a pipeline go into another request, so
+// that large ones don't add up to more than the engine accepts.
 const requestBytesMax = 1 << 20
 
 // serve answers the commands of a pipeline.
@@ -191,8 +191,9 @@ func keysAt(args []string, positions []int) (keys []string) {
 	return keys
 }
 
-// groupOf returns the group of some keys, and whether they have the same slot. Different slots are refused even if one group happens to have
-// both: a program would notice only later that it depends on that.
+// groupOf returns the group of some keys, and whether they have the same slot. Different slots are
+// refused even if one group happens to have both: a program would notice only later that it depends
+// on that.
 func (c *client) groupOf(keys []string) (group int, same bool) {
 	if len(c.groups) == 1 {
 		return 0, true
@@ -236,7 +237,8 @@ func (c *client) finish(conn redcon.Conn) {
 	c.answers = c.answers[:0]
 }
 
-// settle gets the answers of the groups to the commands so far. It asks all of them at the same time.
+// settle gets the answers of the groups to the commands so far. It asks all of them at the same
+// time.
 func (c *client) settle() {
 	ctx, cancel := context.WithTimeout(context.Background(), c.timeout)
 	defer cancel()
@@ -284,7 +286,8 @@ func (q *inquiry) do(ctx context.Context, g *group, resp3 bool) {
 
 const tryAgain = "TRYAGAIN " // begins the errors after which nothing has changed
 
-// join returns the answer to a command whose parts were executed by several groups, by its kind: numbers are added, lists joined.
+// join returns the answer to a command whose parts were executed by several groups, by its kind:
+// numbers are added, lists joined.
 func join(parts [][]byte, writes bool) []byte {
 	first := parts[0]
 	if len(parts) == 1 {

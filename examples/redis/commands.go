@@ -12,12 +12,13 @@ type flags uint8
 
 const (
 	writes flags = 1 << iota
-	// spreads means that the keys may be in several groups: each gets its part, and the answers are joined. If the command has no keys, it is
-	// for all groups.
+	// spreads means that the keys may be in several groups: each gets its part, and the answers are
+	// joined. If the command has no keys, it is for all groups.
 	spreads
 )
 
-// commands are those that go to the groups. The others, which are about the connection or the node, are in control.go.
+// commands are those that go to the groups. The others, which are about the connection or the node,
+// are in control.go.
 var commands = map[string]*command{
 	"get":         {getString, 2, 1, 1, 1, 0},
 	"set":         {setString, -3, 1, 1, 1, writes},

@@ -13,7 +13,8 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// controls are the commands about the connection and the node. They don't need the groups, except for transactions.
+// controls are the commands about the connection and the node. They don't need the groups, except
+// for transactions.
 type controls struct {
 	run    func(c *client, out *reply, args []string)
 	arity  int

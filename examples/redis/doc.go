@@ -1,4 +1,5 @@
-// Command redis is a replicated server that Redis's clients use as it is. Each node is a process; clients may use any of them.
+// Command redis is a replicated server that Redis's clients use as it is. Each node is a process;
+// clients may use any of them.
 //
 //	redis-cli, go-redis, ...
 //	      | Redis's protocol, any node
@@ -14,10 +15,11 @@
 //	      v
 //	the other nodes
 //
-// Read store.go first: it is the state machine of a group. commands.go lists its commands; strings.go, keys.go, hashes.go, lists.go, sets.go
-// and sorted.go execute them. request.go has the entries of the log. client.go splits what clients send over the groups, by slots.go, and joins
-// the answers. server.go, framing.go and outbox.go connect clients. node.go and main.go start it all, and serve command millrace.
-// table.go and paged.go hold the keys.
+// Read store.go first: it is the state machine of a group. commands.go lists its commands;
+// strings.go, keys.go, hashes.go, lists.go, sets.go and sorted.go execute them. request.go has the
+// entries of the log. client.go splits what clients send over the groups, by slots.go, and joins
+// the answers. server.go, framing.go and outbox.go connect clients. node.go and main.go start it
+// all, and serve command millrace. table.go and paged.go hold the keys.
 //
 // README.md shows how to run it, and says what differs from Redis.
 package main

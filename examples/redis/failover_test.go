@@ -22,8 +22,8 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// TestLinearizable kills the nodes one after the other while clients use all of them, and checks that everything they saw has an order in
-// which it could have happened on a single server.
+// TestLinearizable kills the nodes one after the other while clients use all of them, and checks
+// that everything they saw has an order in which it could have happened on a single server.
 func TestLinearizable(t *testing.T) {
 	nodes := startProcesses(t, 3, 2)
 	h := &history{begin: time.Now(), nodes: nodes}
@@ -155,7 +155,8 @@ func askOn(conn net.Conn, command string) (string, error) {
 
 var errNotAsked = errors.New("no node was asked")
 
-// use asks random questions until the test is over. Each connection lasts until it fails, for example because its node was killed.
+// use asks random questions until the test is over. Each connection lasts until it fails, for
+// example because its node was killed.
 func (h *history) use(client int) {
 	var conn net.Conn
 	defer func() {
@@ -208,7 +209,8 @@ func (h *history) add(o porcupine.Operation, q question, answer string, err erro
 	h.operations = append(h.operations, o)
 }
 
-// register is the model's state of a key: a number that is 0 if there is none, and may expire at any time if it has a deadline.
+// register is the model's state of a key: a number that is 0 if there is none, and may expire at
+// any time if it has a deadline.
 type register struct {
 	value   int
 	expires bool

@@ -14,8 +14,8 @@ const (
 	lineBytesMax    = 64 << 10 // of a command without lengths, as people type them into telnet
 )
 
-// boundedConn checks the lengths that a client announces before redcon reads them: a command that never ends would fill the memory, and
-// redcon crashes or loops for ever on numbers near 2^63.
+// boundedConn checks the lengths that a client announces before redcon reads them: a command that
+// never ends would fill the memory, and redcon crashes or loops for ever on numbers near 2^63.
 type boundedConn struct {
 	net.Conn
 	wrong error // found in what follows the bytes that were returned

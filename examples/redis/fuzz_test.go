@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// FuzzCommands applies one command a line to two stores, after values of all types. No client can send anything that stops the nodes or makes
-// them differ.
+// FuzzCommands applies one command a line to two stores, after values of all types. No client can
+// send anything that stops the nodes or makes them differ.
 func FuzzCommands(f *testing.F) {
 	for _, template := range templates {
 		for _, word := range []string{"9223372036854775807", "-9223372036854775808", "1e-4999999999", "1e4900", "(inf", "z", "[a-"} {

@@ -26,8 +26,8 @@ func newRequest(resp3 bool, calls [][]string) *request {
 // errUnchanged means that a request had no effect, although its cause may not say so.
 var errUnchanged = errors.New("nothing was changed")
 
-// do executes a request and returns its answers. Reads don't need the log: once this node has applied everything that was committed before,
-// its own state has the answer.
+// do executes a request and returns its answers. Reads don't need the log: once this node has
+// applied everything that was committed before, its own state has the answer.
 func (g *group) do(ctx context.Context, r *request, writes bool) ([]byte, error) {
 	if writes {
 		return g.write(ctx, r)
@@ -42,9 +42,10 @@ func (g *group) do(ctx context.Context, r *request, writes bool) ([]byte, error)
 	return g.write(ctx, r)
 }
 
-// write sends a request to the group's leader as the only command of a session: if the answer is lost, because the leader has failed for
-// example, the session finds out whether it took effect. This node executes it, too, so the answer is here even if it is too large for the
-// session or for a message.
+// write sends a request to the group's leader as the only command of a session: if the answer is
+// lost, because the leader has failed for example, the session finds out whether it took effect.
+// This node executes it, too, so the answer is here even if it is too large for the session or for
+// a message.
 func (g *group) write(ctx context.Context, r *request) ([]byte, error) {
 	r.complete = g.complete
 	own := make(chan []byte, 1)
@@ -61,8 +62,8 @@ func (g *group) write(ctx context.Context, r *request) ([]byte, error) {
 	return result.Data, err
 }
 
-// errorText returns the answer for a request that failed. Clients such as go-redis repeat a command after TRYAGAIN by themselves, so that is
-// only for those without effect.
+// errorText returns the answer for a request that failed. Clients such as go-redis repeat a command
+// after TRYAGAIN by themselves, so that is only for those without effect.
 func errorText(err error) string {
 	switch {
 	case engine.ClassOf(err) == engine.ClassRefused:

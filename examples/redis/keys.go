@@ -158,7 +158,8 @@ func matches(pattern, text string) bool {
 	return ok && err == nil
 }
 
-// runePerByte makes a character of each byte. Redis matches bytes, whereas path.Match decodes UTF-8.
+// runePerByte makes a character of each byte. Redis matches bytes, whereas path.Match decodes
+// UTF-8.
 func runePerByte(s string) string {
 	if !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return s
@@ -188,7 +189,8 @@ type scanner struct {
 	found         []string
 }
 
-// scanner reads them from argument i on, which is the cursor. They don't matter if there is nothing to scan.
+// scanner reads them from argument i on, which is the cursor. They don't matter if there is nothing
+// to scan.
 func (e *execution) scanner(i, size int) *scanner {
 	s := &scanner{count: 10, pattern: "*"}
 	var err error
@@ -229,7 +231,8 @@ func (e *execution) scanned(s *scanner, next uint64) {
 	e.bulks(s.found)
 }
 
-// cursorBits is the size of the position in the cursor of SCAN. The higher bits are the number of the group.
+// cursorBits is the size of the position in the cursor of SCAN. The higher bits are the number of
+// the group.
 const cursorBits = 40
 
 func scan(e *execution) {

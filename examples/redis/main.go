@@ -79,8 +79,9 @@ func parseNodes(text string, id uint64) (nodes []engine.Node, address string, er
 	return nodes, nodes[i].Address, nil
 }
 
-// resolve returns the TCP address that a flag names for this node. Beyond loopback it requires -insecure, since neither clients nor nodes
-// encrypt what they send, and this program has no passwords.
+// resolve returns the TCP address that a flag names for this node. Beyond loopback it requires
+// -insecure, since neither clients nor nodes encrypt what they send, and this program has no
+// passwords.
 func resolve(name, text string, insecure bool) (*net.TCPAddr, error) {
 	address, err := net.ResolveTCPAddr("tcp", text)
 	if err == nil && !insecure && !address.IP.IsLoopback() {

@@ -133,7 +133,8 @@ func (c *connection) expect(command, want string) {
 	}
 }
 
-// read returns the next answer: its line without \r\n, the text of a string in quotes, or the elements of a list after the line.
+// read returns the next answer: its line without \r\n, the text of a string in quotes, or the
+// elements of a list after the line.
 func (c *connection) read() any {
 	c.t.Helper()
 	line, err := c.answers.ReadString('\n')

@@ -52,8 +52,9 @@ func (e *execution) sum(value string, n int64, wrong string) int64 {
 	return sum
 }
 
-// floatSum adds two numbers with the precision of an x86 long double, in which Redis counts: so results have the same digits, on every
-// processor. The last argument is the error if the first is no number.
+// floatSum adds two numbers with the precision of an x86 long double, in which Redis counts: so
+// results have the same digits, on every processor. The last argument is the error if the first is
+// no number.
 func (e *execution) floatSum(value, n, wrong string) string {
 	a, ok1 := parseFloat(value)
 	b, ok2 := parseFloat(n)
@@ -87,7 +88,8 @@ func parseFloat(text string) (*big.Float, bool) {
 // finite reports whether a long double can hold the number.
 func finite(f *big.Float) bool { return !f.IsInf() && f.MantExp(nil) <= 16384 }
 
-// span turns a range with its last position, where negative ones count from the end, into a Go range of a list of that length.
+// span turns a range with its last position, where negative ones count from the end, into a Go
+// range of a list of that length.
 func span(begin, last int64, length int) (from, to int) {
 	n := int64(length)
 	if begin < 0 {

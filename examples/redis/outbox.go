@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// outbox sends answers while the client's next commands are read and executed. Most client libraries write a whole pipeline before they read
-// the first answer: both sides would otherwise wait for each other for ever.
+// outbox sends answers while the client's next commands are read and executed. Most client
+// libraries write a whole pipeline before they read the first answer: both sides would otherwise
+// wait for each other for ever.
 type outbox struct {
 	net.Conn
 	lingerMax time.Duration // how long Close may wait for the client to stop sending

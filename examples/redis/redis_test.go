@@ -52,7 +52,8 @@ func startRedis(t testing.TB, options ...string) string {
 	return ""
 }
 
-// templates are commands in which capital letters stand for random arguments; see word. One between bars is left out at times.
+// templates are commands in which capital letters stand for random arguments; see word. One between
+// bars is left out at times.
 var templates = strings.Split(strings.TrimSpace(`
 get K
 set K V |O| |O| |O N|
@@ -284,7 +285,8 @@ func (g *generator) commands() [][]string {
 	return [][]string{args}
 }
 
-// TestLikeRedis sends random commands to this program and to a real redis-server, and compares all answers.
+// TestLikeRedis sends random commands to this program and to a real redis-server, and compares all
+// answers.
 func TestLikeRedis(t *testing.T) {
 	redis := dial(t, "unix", startRedis(t))
 	ours := dial(t, "tcp", start(t, 1, 0)[0].listen)
@@ -324,8 +326,8 @@ func TestLikeRedis(t *testing.T) {
 	}
 }
 
-// alike reports whether two answers to a command agree: lists without an order, random choices and times may differ. For EXEC, the names of
-// the queued commands follow.
+// alike reports whether two answers to a command agree: lists without an order, random choices and
+// times may differ. For EXEC, the names of the queued commands follow.
 func alike(names []string, want, got any) bool {
 	a, isList := want.([]any)
 	b, bothLists := got.([]any)

@@ -9,18 +9,21 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// request is what a client asks of one group: the commands of a pipeline, or one. If any of them writes, the request is one entry of the
-// group's log, in Redis's protocol. So all of it takes effect in one step, and tools that print the log show the commands.
+// request is what a client asks of one group: the commands of a pipeline, or one. If any of them
+// writes, the request is one entry of the group's log, in Redis's protocol. So all of it takes
+// effect in one step, and tools that print the log show the commands.
 //
-// What would differ from node to node is decided by the one that proposes the entry, and stored with it: the seed for random choices.
+// What would differ from node to node is decided by the one that proposes the entry, and stored
+// with it: the seed for random choices.
 type request struct {
 	now   int64 // by this node's clock, in milliseconds since 1970; writes have the time of their entry instead
 	seed  uint64
 	resp3 bool // the client wants answers in RESP3
 	calls [][]string
 
-	// complete means that every write is executed, however large the answers before it are, so that a transaction never takes effect in part.
-	// Versions before 0.4 skip such writes, and can't read a complete request.
+	// complete means that every write is executed, however large the answers before it are, so that
+	// a transaction never takes effect in part. Versions before 0.4 skip such writes, and can't
+	// read a complete request.
 	complete bool
 }
 

@@ -61,7 +61,8 @@ type clientListener struct {
 	clients *sync.WaitGroup
 }
 
-// Accept returns the error of a closed listener once all clients have left: the server then closes the other connections.
+// Accept returns the error of a closed listener once all clients have left: the server then closes
+// the other connections.
 func (l *clientListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if errors.Is(err, net.ErrClosed) {

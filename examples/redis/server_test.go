@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// TestGroups: commands with keys of several groups work if their answers can be joined, and are refused otherwise.
+// TestGroups: commands with keys of several groups work if their answers can be joined, and are
+// refused otherwise.
 func TestGroups(t *testing.T) {
 	c := dial(t, "tcp", start(t, 1, 4)[0].listen)
 	c.expect("mset a 1 b 2 c 3", "+OK")
@@ -37,7 +38,8 @@ func TestGroups(t *testing.T) {
 	c.expect("dbsize", ":0")
 }
 
-// TestHalfDone: a command on several groups says that nothing has changed only if that is true for all of them.
+// TestHalfDone: a command on several groups says that nothing has changed only if that is true for
+// all of them.
 func TestHalfDone(t *testing.T) {
 	node := start(t, 1, 2)[0]
 	c := dial(t, "tcp", node.listen)
@@ -58,7 +60,8 @@ func TestHalfDone(t *testing.T) {
 	}
 }
 
-// TestAnyNode: a value written through one node is read through all others, and a key that expires does so for all.
+// TestAnyNode: a value written through one node is read through all others, and a key that expires
+// does so for all.
 func TestAnyNode(t *testing.T) {
 	var all []*connection
 	for _, p := range start(t, 3, 4) {
@@ -74,7 +77,8 @@ func TestAnyNode(t *testing.T) {
 	all[2].expect("get k", "$-1")
 }
 
-// TestRestart: the keys are there again after all nodes have stopped. The data says how many groups there are.
+// TestRestart: the keys are there again after all nodes have stopped. The data says how many groups
+// there are.
 func TestRestart(t *testing.T) {
 	nodes := start(t, 3, 2)
 	dial(t, "tcp", nodes[0].listen).expect("rpush l a b c", ":3")
@@ -88,7 +92,8 @@ func TestRestart(t *testing.T) {
 	dial(t, "tcp", nodes[1].listen).expect("lrange l 0 -1", `[*3 "a" "b" "c"]`)
 }
 
-// TestLostDisk: command millrace replaces a node that has lost its data by a new one at the same address.
+// TestLostDisk: command millrace replaces a node that has lost its data by a new one at the same
+// address.
 func TestLostDisk(t *testing.T) {
 	nodes, millrace := start(t, 3, 2), tool(t)
 	c := dial(t, "tcp", nodes[0].listen)
@@ -135,7 +140,8 @@ func TestLostQuorum(t *testing.T) {
 	dial(t, "tcp", nodes[1].listen).expect("get k", `"v"`)
 }
 
-// TestRecoverUnderWrongName: a node doesn't hide the keys of groups that the name of its cluster leaves out.
+// TestRecoverUnderWrongName: a node doesn't hide the keys of groups that the name of its cluster
+// leaves out.
 func TestRecoverUnderWrongName(t *testing.T) {
 	node := start(t, 1, 4)[0]
 	node.stop()
@@ -159,7 +165,8 @@ func addressOf(p *process) string {
 	return address
 }
 
-// tool returns a function that runs command millrace. go run links it once, and keeps it in its cache.
+// tool returns a function that runs command millrace. go run links it once, and keeps it in its
+// cache.
 func tool(t *testing.T) func(args ...string) {
 	return func(args ...string) {
 		t.Helper()
@@ -170,7 +177,8 @@ func tool(t *testing.T) func(args ...string) {
 	}
 }
 
-// TestHostileClients: web pages can make a browser send requests to this port, and anybody can send lengths that make no sense.
+// TestHostileClients: web pages can make a browser send requests to this port, and anybody can send
+// lengths that make no sense.
 func TestHostileClients(t *testing.T) {
 	address := start(t, 1, 0)[0].listen
 	c := dial(t, "tcp", address)
@@ -198,7 +206,8 @@ func TestHostileClients(t *testing.T) {
 	}
 }
 
-// TestManyLargeCommands: what is sent together may be larger than an entry of the log, except for a transaction.
+// TestManyLargeCommands: what is sent together may be larger than an entry of the log, except for a
+// transaction.
 func TestManyLargeCommands(t *testing.T) {
 	c := dial(t, "tcp", start(t, 1, 0)[0].listen)
 	write := []string{"set", "k", strings.Repeat("x", commandBytesMax/8)}
@@ -220,7 +229,8 @@ func TestManyLargeCommands(t *testing.T) {
 	c.expect("strlen k", fmt.Sprint(":", commandBytesMax/8))
 }
 
-// TestPopMuch: a node returns what it has removed even if that is more than the leader can send to it.
+// TestPopMuch: a node returns what it has removed even if that is more than the leader can send to
+// it.
 func TestPopMuch(t *testing.T) {
 	nodes := start(t, 3, 0)
 	value := strings.Repeat("x", 1<<20)

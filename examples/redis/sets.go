@@ -101,7 +101,8 @@ func (e *execution) sampleSize(i int) int64 {
 	return n
 }
 
-// chooseSome returns random positions below n: at most count different ones or, if count is negative, -count that may repeat.
+// chooseSome returns random positions below n: at most count different ones or, if count is
+// negative, -count that may repeat.
 func (e *execution) chooseSome(n int, count int64) (chosen []int) {
 	switch {
 	case n == 0:

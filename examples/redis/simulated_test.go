@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/storagetest"
 )
 
-// TestStoreSimulated: nodes that crash, start again and load snapshots give the same answers to random commands.
+// TestStoreSimulated: nodes that crash, start again and load snapshots give the same answers to
+// random commands.
 func TestStoreSimulated(t *testing.T) {
 	storagetest.Simulate(t, storagetest.Simulation{
 		New: func() engine.StateMachine { return newStore(0, 1) },

@@ -5,8 +5,8 @@ import "strings"
 // slots is the number of slots that keys are spread over. Each group has a range of them.
 const slots = 16384
 
-// slotOf returns a key's slot by the rule of Redis Cluster: the CRC16 of the key or, if it contains a tag in braces, of that. So keys with
-// the same tag are in the same group.
+// slotOf returns a key's slot by the rule of Redis Cluster: the CRC16 of the key or, if it contains
+// a tag in braces, of that. So keys with the same tag are in the same group.
 func slotOf(key string) int {
 	if _, rest, found := strings.Cut(key, "{"); found {
 		if tag, _, closed := strings.Cut(rest, "}"); closed && tag != "" {

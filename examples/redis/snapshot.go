@@ -33,8 +33,8 @@ func (s *store) Snapshot() (engine.SnapshotSource, error) {
 // elementsMax limits the elements in one record of a snapshot. A longer collection has several.
 const elementsMax = 1000
 
-// write writes, in Redis's protocol, a record with the time and the number of changes, then for each key its type, name, deadline, version
-// and elements, and an empty one at the end.
+// write writes, in Redis's protocol, a record with the time and the number of changes, then for
+// each key its type, name, deadline, version and elements, and an empty one at the end.
 func (c *captured) write(w io.Writer) (err error) {
 	out := appendCommand(nil, itoa(c.clock), strconv.FormatUint(c.changes, 10))
 	flush := func(above int) {

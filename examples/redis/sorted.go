@@ -271,8 +271,8 @@ func zrange(e *execution) {
 	e.ranked(z, from, to, reverse, scores, e.resp3)
 }
 
-// ranked answers with the members from one position to another, which count from the end if reverse is set. Pairs with scores are lists of
-// their own if nested is set.
+// ranked answers with the members from one position to another, which count from the end if reverse
+// is set. Pairs with scores are lists of their own if nested is set.
 func (e *execution) ranked(z *sortedSet, from, to int, reverse, scores, nested bool) {
 	if scores && !nested {
 		e.array(2 * (to - from))

@@ -59,8 +59,8 @@ func (s *store) clear() {
 	}, btree.Options{NoLocks: true})
 }
 
-// Apply executes the commands of committed entries. An entry that can't be read comes from a newer version of this program: the node
-// stops, since it would differ from the others without it.
+// Apply executes the commands of committed entries. An entry that can't be read comes from a newer
+// version of this program: the node stops, since it would differ from the others without it.
 func (s *store) Apply(entries []engine.Entry, results []engine.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,8 +97,8 @@ func (s *store) Tick(e engine.Entry) error {
 	return nil
 }
 
-// advanceBy sets the time to that of a request from version 0.3, whose entries have none. A request without commands corrects it, if another
-// node's clock was over a minute ahead.
+// advanceBy sets the time to that of a request from version 0.3, whose entries have none. A request
+// without commands corrects it, if another node's clock was over a minute ahead.
 func (s *store) advanceBy(r *request) {
 	if len(r.calls) == 0 && s.clock > r.now+60_000 {
 		for s.removeExpired() {
@@ -108,8 +108,9 @@ func (s *store) advanceBy(r *request) {
 	s.clock = max(s.clock, r.now)
 }
 
-// read answers a request that changes nothing. If a key has expired by this node's clock but not yet by the log's, another node might still
-// return it later. The answers are then undecided: the request has to go through the log, which decides that for all nodes.
+// read answers a request that changes nothing. If a key has expired by this node's clock but not
+// yet by the log's, another node might still return it later. The answers are then undecided: the
+// request has to go through the log, which decides that for all nodes.
 func (s *store) read(r *request) (answers []byte, decided bool, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -118,8 +119,8 @@ func (s *store) read(r *request) (answers []byte, decided bool, err error) {
 	return run.out, !run.undecided, err
 }
 
-// removeExpired frees the memory of keys whose time is over. It removes some at a time, so that nobody waits for it, and reports whether there may
-// be more; lookup ignores them.
+// removeExpired frees the memory of keys whose time is over. It removes some at a time, so that
+// nobody waits for it, and reports whether there may be more; lookup ignores them.
 func (s *store) removeExpired() (more bool) {
 	for range 1000 {
 		next, found := s.expires.Min()
@@ -149,7 +150,8 @@ func (s *store) unschedule(key string) {
 	}
 }
 
-// put sets the item of a key and chooses its version. An item whose time is over removes the key, and so does an empty collection.
+// put sets the item of a key and chooses its version. An item whose time is over removes the key,
+// and so does an empty collection.
 func (s *store) put(key string, i *item) {
 	if c, is := i.value.(interface{ Len() int }); is && c.Len() == 0 || i.expires != 0 && i.expires <= s.clock {
 		s.remove(key)
@@ -179,8 +181,8 @@ type execution struct {
 	complete   bool // see [request]
 }
 
-// A short command can ask for the same large value many times. So answers are limited, by more than a write's own answer needs: the engine
-// returns at most 16 MiB to the node that proposed an entry.
+// A short command can ask for the same large value many times. So answers are limited, by more than
+// a write's own answer needs: the engine returns at most 16 MiB to the node that proposed an entry.
 const (
 	writeAnswersMax = 15 << 20
 	readAnswersMax  = 256 << 20
@@ -189,7 +191,8 @@ const (
 	answerLeftOut   = "ERR the command has taken effect, but the answers to what was sent together are too large"
 )
 
-// all executes calls and joins their answers. Only a call that this program does not know is an error.
+// all executes calls and joins their answers. Only a call that this program does not know is an
+// error.
 func (e *execution) all(calls [][]string) error {
 	for i := 0; i < len(calls); i++ {
 		start := len(e.out)
@@ -278,8 +281,9 @@ func (e *execution) one(call []string) error {
 	return nil
 }
 
-// limit is called by a write before it returns a value that stays in the store: a short command can ask for that many times. It is left out if
-// other answers have taken up the room. What a write removes is always returned.
+// limit is called by a write before it returns a value that stays in the store: a short command can
+// ask for that many times. It is left out if other answers have taken up the room. What a write
+// removes is always returned.
 func (e *execution) limit() {
 	if len(e.out) > e.answersMax {
 		e.bytesMax = e.answersMax
@@ -313,8 +317,8 @@ func (e *execution) choose(n int) int {
 
 const wrongType = "WRONGTYPE Operation against a key holding the wrong kind of value"
 
-// A command that finds an error calls fail, and may go on: the answer is its first error, whatever it answers later, and what it stores with
-// put, update or remove is ignored.
+// A command that finds an error calls fail, and may go on: the answer is its first error, whatever
+// it answers later, and what it stores with put, update or remove is ignored.
 
 func (e *execution) fail(text string) {
 	if e.err == "" {
@@ -381,7 +385,8 @@ func read[T any, P collection[T]](e *execution, key string) P {
 	return new(T)
 }
 
-// change returns the collection of a key, or an empty one, to be changed and then passed to update. After an error it is always an empty one.
+// change returns the collection of a key, or an empty one, to be changed and then passed to update.
+// After an error it is always an empty one.
 func change[T any, P collection[T]](e *execution, key string) P {
 	value := read[T, P](e, key)
 	if e.failed() {

@@ -40,7 +40,8 @@ func TestStoreConforms(t *testing.T) {
 	})
 }
 
-// TestExpiry: a key lives until the log's time has passed its deadline, whatever the clock of the node says that is asked.
+// TestExpiry: a key lives until the log's time has passed its deadline, whatever the clock of the
+// node says that is asked.
 func TestExpiry(t *testing.T) {
 	s := newStore(0, 1)
 	apply := func(now int64, calls ...string) string {
@@ -79,7 +80,8 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-// TestEntriesOfEarlierVersions have no time but that of their request, which a request without commands corrects.
+// TestEntriesOfEarlierVersions have no time but that of their request, which a request without
+// commands corrects.
 func TestEntriesOfEarlierVersions(t *testing.T) {
 	s := newStore(0, 1)
 	for _, step := range []struct {
@@ -110,7 +112,8 @@ func TestExpiredKeysAreRemoved(t *testing.T) {
 	}
 }
 
-// TestScanFindsAll: every key that exists all the time is found, although others come and go between the calls.
+// TestScanFindsAll: every key that exists all the time is found, although others come and go
+// between the calls.
 func TestScanFindsAll(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -184,7 +187,8 @@ func TestCutSnapshot(t *testing.T) {
 	}
 }
 
-// TestCompleteRequest: large answers don't keep a write from being executed, except in entries of version 0.3, whose nodes skip it.
+// TestCompleteRequest: large answers don't keep a write from being executed, except in entries of
+// version 0.3, whose nodes skip it.
 func TestCompleteRequest(t *testing.T) {
 	value := strings.Repeat("x", 8<<20)
 	for _, c := range []struct {
@@ -219,7 +223,8 @@ func TestCompleteRequest(t *testing.T) {
 	}
 }
 
-// TestLargeAnswers: a short command can't fill the memory of the nodes, and a write whose answer has no room is not executed.
+// TestLargeAnswers: a short command can't fill the memory of the nodes, and a write whose answer
+// has no room is not executed.
 func TestLargeAnswers(t *testing.T) {
 	s := newStore(0, 1)
 	value, many := strings.Repeat("x", 1<<20), slices.Repeat([]string{"k"}, 1000)

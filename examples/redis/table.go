@@ -1,8 +1,8 @@
 package main
 
-// table is a map whose entries also have positions. All nodes have them in the same order, since that depends only on what was put and
-// deleted. So they return the fields of a hash in the same order, and choose the same
-// member of a set.
+// table is a map whose entries also have positions. All nodes have them in the same order, since
+// that depends only on what was put and deleted. So they return the fields of a hash in the same
+// order, and choose the same member of a set.
 type table[V any] struct {
 	places  map[string]int // in entries
 	entries paged[entry[V]]
@@ -57,8 +57,9 @@ func (t *table[V]) delete(key string) bool {
 	return true
 }
 
-// scan visits about count entries and returns the cursor for the next call. 0 begins, and means that all were visited. It goes from the
-// last position to the first: since deleting an entry only moves one that was visited or follows later, none is left out.
+// scan visits about count entries and returns the cursor for the next call. 0 begins, and means
+// that all were visited. It goes from the last position to the first: since deleting an entry only
+// moves one that was visited or follows later, none is left out.
 func (t *table[V]) scan(cursor uint64, count int, visit func(key string, value V)) uint64 {
 	end := t.Len()
 	if cursor > 0 && cursor < uint64(end) {

@@ -26,7 +26,8 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// shards is the number of groups that keys are spread over. Groups with higher IDs are created by hand.
+// shards is the number of groups that keys are spread over. Groups with higher IDs are created by
+// hand.
 const shards = 4
 
 // shard is the state machine of one group: the values of its keys.
@@ -58,7 +59,8 @@ func (s *shard) Snapshot() (engine.SnapshotSource, error) {
 
 type saved struct{ values *btree.Map[string, string] }
 
-// write writes one JSON value while Apply continues. See examples/kv for a format that needs less memory.
+// write writes one JSON value while Apply continues. See examples/kv for a format that needs less
+// memory.
 func (s saved) write(w io.Writer) error {
 	state, err := s.encode()
 	if err == nil {
@@ -126,7 +128,8 @@ func (s *shard) Restore(r io.Reader) error {
 	return nil
 }
 
-// adopt gives this shard's number to keys from the backup of a deleted shard, so that they are found.
+// adopt gives this shard's number to keys from the backup of a deleted shard, so that they are
+// found.
 func (s *shard) adopt(values map[string]string) map[string]string {
 	if s.group <= shards {
 		return values
@@ -183,8 +186,8 @@ func (s *store) member(group engine.GroupID) *shard {
 	return in
 }
 
-// of returns the shard of a key. Before keys could name a shard, all were stored by their hash. Such a
-// key stays there, unless the shard that it names has it too.
+// of returns the shard of a key. Before keys could name a shard, all were stored by their hash.
+// Such a key stays there, unless the shard that it names has it too.
 func (s *store) of(ctx context.Context, key string) (*shard, error) {
 	n := number(key)
 	in := s.member(n)

@@ -180,7 +180,8 @@ func TestMove(t *testing.T) {
 	}
 }
 
-// A key that names a shard was stored by its hash. It is found before and after that shard is created.
+// A key that names a shard was stored by its hash. It is found before and after that shard is
+// created.
 func TestKeyStoredBeforeItNamedAShard(t *testing.T) {
 	t.Parallel()
 	const key = "@5/name"

@@ -19,7 +19,8 @@ import (
 	"github.com/millrace/millrace/engine/metrics"
 )
 
-// open opens this host's members of all groups, and waits for their leaders. At the first start hosts 1 to 3 form the groups.
+// open opens this host's members of all groups, and waits for their leaders. At the first start
+// hosts 1 to 3 form the groups.
 func (s *store) open(ctx context.Context) error {
 	left, err := s.host.Events(engine.EventRemoved)
 	if err != nil {
@@ -66,7 +67,8 @@ func (s *store) join(ctx context.Context, group engine.GroupID) (err error) {
 	return err
 }
 
-// form gives an open group its first members, unless it has some. All hosts must name the same ones.
+// form gives an open group its first members, unless it has some. All hosts must name the same
+// ones.
 func (s *store) form(ctx context.Context, group engine.GroupID) error {
 	raft, open := s.host.Group(group)
 	if !open || s.host.NodeID() > 3 {
@@ -107,8 +109,8 @@ func (s *store) create(ctx context.Context, order string) string {
 	return fmt.Sprintf("shard %d is open; its keys begin with @%d/", group, group)
 }
 
-// unusedNumber returns a number for a new shard. It comes from the clock, which no restore or import
-// takes back, and is above all that this host has had, in case the clock was wrong.
+// unusedNumber returns a number for a new shard. It comes from the clock, which no restore or
+// import takes back, and is above all that this host has had, in case the clock was wrong.
 func (s *store) unusedNumber() engine.GroupID {
 	next := engine.GroupID(time.Now().UnixMilli())
 	for _, g := range s.host.Groups() {
@@ -117,8 +119,8 @@ func (s *store) unusedNumber() engine.GroupID {
 	return next
 }
 
-// tend spreads the leaders over the hosts every few seconds, since a host that comes back leads nothing. It deletes a shard that this
-// host has left, and is then ready to get it back.
+// tend spreads the leaders over the hosts every few seconds, since a host that comes back leads
+// nothing. It deletes a shard that this host has left, and is then ready to get it back.
 func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 	for ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -152,8 +154,8 @@ func (s *store) leave(ctx context.Context, group engine.GroupID) error {
 	return err
 }
 
-// move moves a shard from one host to another while clients use it, and returns what came of it. order has the numbers of all three.
-// Only the shard's leader can do it.
+// move moves a shard from one host to another while clients use it, and returns what came of it.
+// order has the numbers of all three. Only the shard's leader can do it.
 func (s *store) move(ctx context.Context, order string) string {
 	var number engine.GroupID
 	var from, to engine.NodeID
@@ -165,7 +167,8 @@ func (s *store) move(ctx context.Context, order string) string {
 		return fmt.Sprintf("this host does not have shard %d", number)
 	}
 	raft := in.raft
-	// The new host receives the shard as a learner, which has no vote, while the old one still has its own.
+	// The new host receives the shard as a learner, which has no vote, while the old one still has
+	// its own.
 	_, err := raft.ChangeMembership(ctx, engine.AddLearner(s.nodes[to-1]))
 	if err == nil {
 		err = raft.WaitCaughtUp(ctx, to)
@@ -185,8 +188,8 @@ var loadTime = 20 * time.Second
 // loadWindow is the number of writes that a load has in flight.
 const loadWindow = 256
 
-// load writes higher and higher numbers to a key, and returns the last one. It does not wait for one
-// write before it sends the next: they keep their order, also if another host leads the shard.
+// load writes higher and higher numbers to a key, and returns the last one. It does not wait for
+// one write before it sends the next: they keep their order, also if another host leads the shard.
 func (s *store) load(ctx context.Context, key string) string {
 	in, err := s.of(ctx, key)
 	if err != nil {

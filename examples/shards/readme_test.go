@@ -79,8 +79,8 @@ func lacks(shard string) string {
 	return size(shard) + " is in shard " + shard + ", which this host does not have"
 }
 
-// TestReadme follows README.md: writes at any host, a shard that is created and deleted while a host
-// is down, its return from a backup, the next backup, the loss of all disks, and the import.
+// TestReadme follows README.md: writes at any host, a shard that is created and deleted while a
+// host is down, its return from a backup, the next backup, the loss of all disks, and the import.
 func TestReadme(t *testing.T) {
 	t.Parallel()
 	millrace := buildTool(t)

@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/engine/storagetest"
 )
 
-// compared lets the simulator compare whole states, since no result shows which events have expired.
+// compared lets the simulator compare whole states, since no result shows which events have
+// expired.
 type compared struct {
 	Log
 	t testing.TB
@@ -28,7 +29,8 @@ func (c compared) Digest() uint64 {
 	return uint64(crc32.ChecksumIEEE([]byte(state)))
 }
 
-// TestSimulated runs clusters whose nodes restart, lose power and load snapshots while events expire.
+// TestSimulated runs clusters whose nodes restart, lose power and load snapshots while events
+// expire.
 func TestSimulated(t *testing.T) {
 	runs := 300
 	if testing.Short() {

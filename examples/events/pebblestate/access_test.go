@@ -10,7 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A batch reads in another way once it has a write, so the loop runs with and without an earlier one.
+// A batch reads in another way once it has a write, so the loop runs with and without an earlier
+// one.
 func TestLoopIgnoresItsOwnWrites(t *testing.T) {
 	for earlier := range 2 {
 		s := open(t, vfs.NewMem())

@@ -19,8 +19,8 @@ func cpuNanoseconds(b *testing.B) int64 {
 }
 
 // BenchmarkReadsBesideWrites compares pebble's default cache with ours, interleaved, on a database
-// of ten times our cache. Nine of ten Gets go to 2,000 scattered keys, and the tenth to any key, with
-// a write of another. The figures include those writes and their compactions.
+// of ten times our cache. Nine of ten Gets go to 2,000 scattered keys, and the tenth to any key,
+// with a write of another. The figures include those writes and their compactions.
 //
 //	go test ./pebblestate -run '^$' -bench ReadsBesideWrites -benchtime 200000x
 func BenchmarkReadsBesideWrites(b *testing.B) {

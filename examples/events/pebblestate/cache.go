@@ -9,11 +9,13 @@ import (
 )
 
 const (
-	// sharedBlockBytes limits the blocks of all stores together. It is the cache of one default store.
+	// sharedBlockBytes limits the blocks of all stores together. It is the cache of one default
+	// store.
 	sharedBlockBytes = (memTablesInBackground + 2) * memTableBytesDefault
 	// measureInterval is the least time between two measurements of a store's memtables.
 	measureInterval = 50 * time.Millisecond
-	// resizeStepBytes is the unit of a reservation. Pebble takes one of -1 byte per shard for released.
+	// resizeStepBytes is the unit of a reservation. Pebble takes one of -1 byte per shard for
+	// released.
 	resizeStepBytes = 64 << 10
 )
 

@@ -23,9 +23,9 @@
 //	func (n notes) StartSync() (func() (engine.LogID, error), error) { return n.StartFlush() }
 //
 // An [engine.Ticker] calls [Store.Update] from Tick in the same way, even if it changes nothing.
-// Other goroutines read with [Store.Read], and wait for changes with [Store.Changed]. Keep the whole
-// state in the store: a copy in memory would be out of date after a Restore. Close the store after
-// the node.
+// Other goroutines read with [Store.Read], and wait for changes with [Store.Changed]. Keep the
+// whole state in the store: a copy in memory would be out of date after a Restore. Close the store
+// after the node.
 //
 // To follow changes, store them in the state, since nodes purge the Raft log. The event log in
 // examples/events does that, and removes old events in Tick.
@@ -52,17 +52,17 @@
 // # Memory
 //
 // Pebble counts its memtables as part of its block cache. By default, a single store has a cache of
-// six times MemTableSize, and at least 8 MiB. That is 96 MiB in all, of which memtables usually take
-// 32. Memory is allocated as writes, reads and snapshots need it. Without cgo it is on Go's heap,
-// where the garbage collector may double it.
+// six times MemTableSize, and at least 8 MiB. That is 96 MiB in all, of which memtables usually
+// take 32. Memory is allocated as writes, reads and snapshots need it. Without cgo it is on Go's
+// heap, where the garbage collector may double it.
 //
 // The stores of a process share that cache, which is freed when the last one closes. Together they
 // keep up to 96 MiB of blocks, or more if one of them would alone. Each store adds its memtables,
 // usually two and up to five. On a host with many stores, lower MemTableSize: with 1 MiB, a hundred
 // stores usually take about 300 MiB.
 //
-// A CacheSize or a shared Cache in the options is used as it is. Allow five memtables for each store
-// that uses it, and add the room for blocks.
+// A CacheSize or a shared Cache in the options is used as it is. Allow five memtables for each
+// store that uses it, and add the room for blocks.
 //
 // # Reading in Apply
 //
@@ -91,9 +91,9 @@
 // # Importing data
 //
 // A [Writer] turns a program's own keys and values into a state. [engine.ImportState] starts a new
-// cluster from it, and [engine.Raft.Restore] loads it into a running one. If the keys can't be listed
-// in order, put them into a temporary store with Update, using any log ID, and write its Snapshot
-// instead.
+// cluster from it, and [engine.Raft.Restore] loads it into a running one. If the keys can't be
+// listed in order, put them into a temporary store with Update, using any log ID, and write its
+// Snapshot instead.
 //
 // # Format of a state
 //

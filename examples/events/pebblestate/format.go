@@ -82,7 +82,8 @@ func (s *sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// NewWriter begins a state without a log ID. Call [Writer.Add] for each key, and then [Writer.Close].
+// NewWriter begins a state without a log ID. Call [Writer.Add] for each key, and then
+// [Writer.Close].
 func NewWriter(w io.Writer) *Writer { return newWriter(w, engine.LogID{}) }
 
 func newWriter(w io.Writer, id engine.LogID) *Writer {

@@ -27,16 +27,17 @@ const (
 // cacheBytes returns the size of the block cache of a single store. Pebble subtracts its memtables
 // from that size, and caches nothing if they take it all.
 func cacheBytes(o *pebble.Options) int64 {
-	// A higher threshold is for rare bursts, and blocks would fill its room for the rest of the time.
+	// A higher threshold is for rare bursts, and blocks would fill its room for the rest of the
+	// time.
 	full := min(o.MemTableStopWritesThreshold, memTablesInBackground)
 
 	// Pebble keeps one more memtable for reuse, and the room of another is left for blocks.
 	return max(int64(full+2)*int64(o.MemTableSize), cacheBytesMin)
 }
 
-// memTableLimit holds back updates while too many memtables wait for the disk. Pebble's own limit is
-// fixed at Open, when nobody knows yet whether the program syncs in the background. So pebble gets
-// the higher limit, and this type enforces the lower one.
+// memTableLimit holds back updates while too many memtables wait for the disk. Pebble's own limit
+// is fixed at Open, when nobody knows yet whether the program syncs in the background. So pebble
+// gets the higher limit, and this type enforces the lower one.
 //
 // Owner: that of the [Store]. Pebble's jobs read count, and send on flushEnded.
 type memTableLimit struct {
@@ -47,7 +48,8 @@ type memTableLimit struct {
 	written uint64
 }
 
-// newMemTableLimit returns the limit for the given options, which may be nil, and completes those in use.
+// newMemTableLimit returns the limit for the given options, which may be nil, and completes those
+// in use.
 func newMemTableLimit(given, options *pebble.Options) *memTableLimit {
 	l := &memTableLimit{options: options, flushEnded: make(chan struct{}, 1)}
 	l.raise()

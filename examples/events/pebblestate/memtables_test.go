@@ -11,7 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestMemTablesWhileTheDiskPauses: only a program that syncs in the background, or asks for them, gets more than two.
+// TestMemTablesWhileTheDiskPauses: only a program that syncs in the background, or asks for them,
+// gets more than two.
 func TestMemTablesWhileTheDiskPauses(t *testing.T) {
 	for _, c := range []struct{ threshold, startFlushes, want int }{{0, 0, 2}, {0, 1, 4}, {3, 0, 3}, {2, 1, 2}} {
 		synctest.Test(t, func(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 const (
 	// workMin is how long a job works at least between two pauses.
 	workMin = 300 * time.Microsecond
-	// pauseMin is the pause that a job asks for. It sleeps, because a goroutine that only yields is run
-	// again before the network is polled. With longer pauses, the jobs of a busy store fall behind, and
-	// then don't pause at all.
+	// pauseMin is the pause that a job asks for. It sleeps, because a goroutine that only yields is
+	// run again before the network is polled. With longer pauses, the jobs of a busy store fall
+	// behind, and then don't pause at all.
 	pauseMin = 100 * time.Microsecond
 	// pausedPerWorked bounds the pauses, which last much longer with coarse timers or busy
 	// processors. A job works for at least a quarter of the time.

@@ -13,8 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestPausesWithTightLimits: every write of a table pauses, and pebble stops updates as early as it can. Nothing
-// hangs, and each completed flush survives a power cut.
+// TestPausesWithTightLimits: every write of a table pauses, and pebble stops updates as early as it
+// can. Nothing hangs, and each completed flush survives a power cut.
 func TestPausesWithTightLimits(t *testing.T) {
 	for _, memTables := range []int{2, 4} {
 		synctest.Test(t, func(t *testing.T) {

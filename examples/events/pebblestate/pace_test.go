@@ -92,7 +92,8 @@ func TestNoPausesWhenBehind(t *testing.T) {
 	}
 }
 
-// TestBufferedTable: each way to end a table writes its buffer, and none forgets a write that failed.
+// TestBufferedTable: each way to end a table writes its buffer, and none forgets a write that
+// failed.
 func TestBufferedTable(t *testing.T) {
 	syncTo := func(f vfs.File) error {
 		_, err := f.SyncTo(3)

@@ -91,7 +91,8 @@ func (s *Store) replace(r io.Reader, at *engine.LogID) (err error) {
 		return err
 	}
 	defer s.pacer.hurry()()
-	// The ingestion would flush as well, but with readers locked out, and forever if the disk fails.
+	// The ingestion would flush as well, but with readers locked out, and forever if the disk
+	// fails.
 	if err := s.flush(); err != nil {
 		return err
 	}

@@ -127,7 +127,8 @@ func (r *recorder) record(op errorfs.Op) error {
 	return nil
 }
 
-// TestInvalidStateChangesNothing shortens a state to each length, damages each byte, and extends it.
+// TestInvalidStateChangesNothing shortens a state to each length, damages each byte, and extends
+// it.
 func TestInvalidStateChangesNothing(t *testing.T) {
 	state := saved(t, newer(t))
 	invalid := [][]byte{append(slices.Clone(state), 0)}
@@ -224,7 +225,8 @@ func (m *heapMeter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestStatesAreStreamed sends 96 MiB through a Writer, Adopt, a snapshot and Restore, on real files.
+// TestStatesAreStreamed sends 96 MiB through a Writer, Adopt, a snapshot and Restore, on real
+// files.
 func TestStatesAreStreamed(t *testing.T) {
 	const stateBytes, valueBytes, heapBytesMax = 96 << 20, 1 << 10, 24 << 20
 	var stores [2]*Store

@@ -21,7 +21,8 @@ func (fatalLogger) Infof(string, ...any)                {}
 func (fatalLogger) Errorf(string, ...any)               {}
 func (l fatalLogger) Fatalf(format string, args ...any) { l.said <- fmt.Sprintf(format, args...) }
 
-// TestFailureDuringAStall: the first flush fails once an update waits for it. Its retry succeeds, so that the test can end.
+// TestFailureDuringAStall: the first flush fails once an update waits for it. Its retry succeeds,
+// so that the test can end.
 func TestFailureDuringAStall(t *testing.T) {
 	stalled := make(chan struct{})
 	var first sync.Once

@@ -249,8 +249,8 @@ func TestEmbeddingDoesNotBypassSync(t *testing.T) {
 	}
 }
 
-// TestUpdatesDuringFlushes: the disk hangs, and updates and a further flush are accepted all the same. Both flushes then
-// end with the disk's result.
+// TestUpdatesDuringFlushes: the disk hangs, and updates and a further flush are accepted all the
+// same. Both flushes then end with the disk's result.
 func TestUpdatesDuringFlushes(t *testing.T) {
 	for _, result := range []error{nil, errorfs.ErrInjected} {
 		mem, goOn := vfs.NewCrashableMem(), make(chan struct{})
