@@ -7,13 +7,16 @@ import (
 	"testing"
 )
 
-// refusedByWindows matches a path with a reserved character or device name, or with a name that ends in a dot or a space.
+// refusedByWindows matches a path with a reserved character or device name, or with a name that
+// ends in a dot or a space.
 var refusedByWindows = regexp.MustCompile(`(?i)[<>:"|?*\\\x00-\x1f]|(^|/)(con|prn|aux|nul|com\d|lpt\d)([./]|$)|[. ](/|$)`)
 
-// pathMax leaves half of the 260 characters that Git for Windows allows by default to the folder of the clone.
+// pathMax leaves half of the 260 characters that Git for Windows allows by default to the folder of
+// the clone.
 const pathMax = 130
 
-// TestCloneOnWindows checks that Git for Windows, with its defaults, checks out each file as it was committed.
+// TestCloneOnWindows checks that Git for Windows, with its defaults, checks out each file as it was
+// committed.
 func TestCloneOnWindows(t *testing.T) {
 	out, err := exec.Command("git", "ls-files", "-z", "--stage", "--eol").Output()
 	if err != nil || len(out) == 0 {

@@ -148,7 +148,8 @@ func isExcerpt(block []string, source string) bool {
 	return false
 }
 
-// checkCode returns what is wrong with the Go blocks of a page. Those in docs/ must name their source.
+// checkCode returns what is wrong with the Go blocks of a page. Those in docs/ must name their
+// source.
 func checkCode(path, page string, read func(string) ([]byte, error)) (problems []string) {
 	lines := strings.Split(page, "\n")
 	isFence := func(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "```") }

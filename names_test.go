@@ -264,7 +264,8 @@ func TestClaimsNameTheirTests(t *testing.T) {
 	}
 }
 
-// TestArchitectureNamesRealCode also covers tests and unexported methods, which other pages don't name.
+// TestArchitectureNamesRealCode also covers tests and unexported methods, which other pages don't
+// name.
 func TestArchitectureNamesRealCode(t *testing.T) {
 	t.Parallel()
 	n := repositoryNames(t)

@@ -45,7 +45,8 @@ var steps = []step{
 	{"search-planted", "search, planted bugs", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestPlantedAreFound -v -planted all", nil},
 }
 
-// sections has the text of the steps that are no line in the first table. Its first paragraph goes into the summary.
+// sections has the text of the steps that are no line in the first table. Its first paragraph goes
+// into the summary.
 var sections = map[string]func(*output) string{
 	"planted": (*output).bugs, "search": (*output).scenarios, "search-planted": (*output).searchedBugs,
 }
@@ -82,8 +83,8 @@ func run(args []string) error {
 	return fmt.Errorf("there is no step %q; go run ./%s lists them", args[0], folder)
 }
 
-// run saves the output of the command. It does so after a failure too, or the page would keep showing
-// an older run that passed.
+// run saves the output of the command. It does so after a failure too, or the page would keep
+// showing an older run that passed.
 func (s *step) run(more []string) error {
 	commit, err := tested()
 	if err != nil {

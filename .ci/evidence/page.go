@@ -78,7 +78,8 @@ func (o *output) find(pattern string) (found []string) {
 	return found
 }
 
-// sum adds the numbers that the pattern's group matches. A fault that is only named as not tried has none, and counts as 0.
+// sum adds the numbers that the pattern's group matches. A fault that is only named as not tried
+// has none, and counts as 0.
 func (o *output) sum(pattern string) (total float64) {
 	for _, found := range o.find(pattern) {
 		total += o.number(found)
@@ -104,8 +105,8 @@ func (o *output) count(pattern string) string { return setting.Count(o.sum(patte
 
 func (o *output) tests() string { return setting.Plural(len(o.find(`(?m)^--- (PASS): Test`)), "test") }
 
-// These return the cells of a step's line: runs, time, committed entries, acknowledged writes, crashes and power cuts, and disks restored from an
-// older copy.
+// These return the cells of a step's line: runs, time, committed entries, acknowledged writes,
+// crashes and power cuts, and disks restored from an older copy.
 
 func simulated(o *output) []string {
 	return []string{setting.Count(o.last(`(\d+) seeds, 0 failed`)) + " seeds", hours(o.last(`([\d.]+) virtual hours`)) + " simulated",
@@ -200,7 +201,8 @@ const startsHead = `A simulated node takes the next write path at each start. Th
 
 var exceptionCounts = regexp.MustCompile(`exception: (.+): (\d+)`)
 
-// exceptions is the table of simulated runs that were not held to every guarantee. It has a column for each step.
+// exceptions is the table of simulated runs that were not held to every guarantee. It has a column
+// for each step.
 type exceptions struct {
 	titles, reasons []string
 	counts          map[string][]string

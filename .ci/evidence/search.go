@@ -59,7 +59,8 @@ It dropped %s steps whose fault a replay without merging did not confirm.
 %s`, len(rows), all[0], o.commit, setting.Count(states), hours(seconds/3600), setting.Count(unconfirmed), &table)
 }
 
-// searchedBugs returns the tables of the planted bugs that the search has found, and of those that it can't find.
+// searchedBugs returns the tables of the planted bugs that the search has found, and of those that
+// it can't find.
 func (o *output) searchedBugs() string {
 	found, missed := o.rows(searchFound), o.rows(searchMissed)
 	byScenario := grouped(found, func(row []string) (title, item string) {

@@ -46,7 +46,8 @@ type data struct {
 	Sets    map[string]map[string]series `json:"sets"`    // by set and label
 
 	missing error // what the tables asked for in vain
-	// used has the sets that the current table has read, and due those of them that lack a series until they are measured again.
+	// used has the sets that the current table has read, and due those of them that lack a series
+	// until they are measured again.
 	used, due []string
 }
 
@@ -117,7 +118,8 @@ func (s series) isQuiet(round int) bool {
 	return round >= len(s[disturbed]) || s[disturbed][round] != 1
 }
 
-// add appends rounds to a set. They get the same numbers in all its series, so that ratios stay within rounds.
+// add appends rounds to a set. They get the same numbers in all its series, so that ratios stay
+// within rounds.
 func (d *data) add(set string, more map[string]series) {
 	if d.Sets[set] == nil {
 		d.Sets[set] = map[string]series{}
@@ -166,8 +168,8 @@ func (d *data) finished(of *set) bool {
 	return len(d.Sets[of.name]) > 0
 }
 
-// series returns a series. If it is missing although its set was measured with its present commands, that is an error, which is
-// kept in d.missing.
+// series returns a series. If it is missing although its set was measured with its present
+// commands, that is an error, which is kept in d.missing.
 func (d *data) series(set, label string) series {
 	d.used = including(d.used, set)
 	s, measured := d.Sets[set][label]
@@ -211,7 +213,8 @@ func (d *data) machines(sets []string) (all []string) {
 type sample struct {
 	values []float64
 	// mark is disturbedMark if there were too few quiet rounds, so that the others count too. It
-	// ends with pausedMark if pauses could explain at least half of the values, and so their median.
+	// ends with pausedMark if pauses could explain at least half of the values, and so their
+	// median.
 	mark string
 }
 

@@ -57,8 +57,8 @@ func measureFaults(command string) (map[string]series, error) {
 	return readFaults(string(said), logFile, rateLogFile)
 }
 
-// readFaults takes the demo's output and the files with the interval logs of its waiting clients and
-// of its caller at a fixed rate.
+// readFaults takes the demo's output and the files with the interval logs of its waiting clients
+// and of its caller at a fixed rate.
 func readFaults(output, logFile, rateLogFile string) (map[string]series, error) {
 	total, err := readLedger(output, totalLine)
 	calm := calmLine.FindStringSubmatch(output)

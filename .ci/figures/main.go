@@ -82,8 +82,8 @@ func run(o options, names []string) error {
 
 var errCodeChanged = errors.New("the code has changed during the run")
 
-// measureAll calls extend for each set that is due, and then again for those that were disturbed. A set that fails does not keep
-// the others from being measured.
+// measureAll calls extend for each set that is due, and then again for those that were disturbed. A
+// set that fails does not keep the others from being measured.
 func (d *data) measureAll(chosen []set, now origin, o options, extend func(s *set, anew bool) error) (failure error) {
 	begun, took, failed := time.Now(), map[string]time.Duration{}, map[string]bool{}
 	for attempt := range o.attempts {
@@ -170,7 +170,8 @@ func check() error {
 	return err
 }
 
-// choose returns the sets with these names in this order, or all without any. They have at most roundsMax rounds, unless that is 0.
+// choose returns the sets with these names in this order, or all without any. They have at most
+// roundsMax rounds, unless that is 0.
 func choose(names []string, roundsMax int) (chosen []set, err error) {
 	var known, wanted []string
 	for _, s := range sets {
@@ -202,7 +203,8 @@ func choose(names []string, roundsMax int) (chosen []set, err error) {
 	return chosen, nil
 }
 
-// here returns the newest commit of the measured code, and this machine. Documents, tests and the tools in .ci are no part of that code.
+// here returns the newest commit of the measured code, and this machine. Documents, tests and the
+// tools in .ci are no part of that code.
 func here() (origin, error) {
 	code := []string{"--", ".", ":!.ci", ":!docs", ":!*.md", ":!*_test.go"}
 	changes, err := exec.Command("git", append([]string{"status", "--porcelain"}, code...)...).Output()

@@ -71,7 +71,8 @@ func oneRound(command string) ([]result.Result, error) {
 	return bench(command + " --target millrace --rounds 1")
 }
 
-// bench runs a command of the suite. It may have invalid results, which are left out later, but no unsafe one.
+// bench runs a command of the suite. It may have invalid results, which are left out later, but no
+// unsafe one.
 func bench(command string) ([]result.Result, error) {
 	out := "results" // on the disk that the suite would use
 	if _, rest, named := strings.Cut(command, " --out "); named {

@@ -63,7 +63,8 @@ func fill(page string, d *data) (filled string, err error) {
 	return filled, d.missing
 }
 
-// render returns a table with its footnotes or, while it lacks figures, the command that measures them.
+// render returns a table with its footnotes or, while it lacks figures, the command that measures
+// them.
 func (d *data) render(name string) string {
 	d.used, d.due = nil, nil
 	text := tables[name](d)

@@ -26,7 +26,8 @@ func isPictured(set, label string) bool {
 	})
 }
 
-// binFigure names the figure of a series that has the writes of each round in one of the [report.Bins].
+// binFigure names the figure of a series that has the writes of each round in one of the
+// [report.Bins].
 func binFigure(bin int) string { return fmt.Sprintf("bin_%03d", bin) }
 
 // putHistogram records the latencies of a round, which are in nanoseconds.
@@ -57,7 +58,8 @@ func histograms(d *data) string {
 	return "![Latency histograms of the five libraries, from the rounds of the table above](" + pictureFile + ")\n"
 }
 
-// picture returns the suite's picture of the saved histograms. If one is missing, its set becomes due.
+// picture returns the suite's picture of the saved histograms. If one is missing, its set becomes
+// due.
 func (d *data) picture() (svg string, complete bool) {
 	picture := report.Histograms{Title: "Latency of durable writes", Notes: []string{report.PooledNote}}
 	complete = true

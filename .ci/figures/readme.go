@@ -15,7 +15,8 @@ var readmeBlocks = []string{"readme-speed", "headline", "histograms"}
 // marksInWords replaces the marks of figures where there is no legend.
 var marksInWords = strings.NewReplacer(disturbedMark+pausedMark, " (noisy)", disturbedMark, " (noisy)", pausedMark, " (noisy)")
 
-// The sustained set is a row of million, for ten minutes and with the defaults of the engine and of Go.
+// The sustained set is a row of million, for ten minutes and with the defaults of the engine and of
+// Go.
 const (
 	sustained        = "sustained"
 	sustainedCommand = "run durable --clients 64 --inflight 1 --batch 256 --payload 16 --gogc 100 --stages off --duration 10m"
@@ -45,7 +46,8 @@ func readmeSpeed(d *data) string {
 		strings.Join(d.machines(d.used), machinesJoint), t)
 }
 
-// putMinutes records the slowest and the fastest minute of a long round, its longest write and its memory.
+// putMinutes records the slowest and the fastest minute of a long round, its longest write and its
+// memory.
 func (s series) putMinutes(round int, r *result.Result) {
 	var rates []float64
 	from := 0.0

@@ -15,23 +15,27 @@ type set struct {
 	name   string
 	rounds int
 	calls  []call
-	// label names the series of a result. Each call then runs all its rounds, so only series of the same call may be divided.
-	// It is nil if each call has one series; the calls then take turns.
+	// label names the series of a result. Each call then runs all its rounds, so only series of the
+	// same call may be divided. It is nil if each call has one series; the calls then take turns.
 	label func(*result.Result) string
 }
 
-// awakeFlag keeps the cores from halting. It is no part of any set, since it helps only while the host is busy.
+// awakeFlag keeps the cores from halting. It is no part of any set, since it helps only while the
+// host is busy.
 const awakeFlag = " --awake"
 
-// call is a command line of ./bench.sh, or of the ledger. Its name labels its series, unless the set has a label.
+// call is a command line of ./bench.sh, or of the ledger. Its name labels its series, unless the
+// set has a label.
 type call struct{ name, arguments string }
 
 // The warm-up of a durable run lasts until the heap and the log's files are reused.
 const (
 	brief = " --duration 1s --warmup 2s"
-	// briefAndFull is for loads that get there at least twice as fast as 256 waiting clients on a disk.
+	// briefAndFull is for loads that get there at least twice as fast as 256 waiting clients on a
+	// disk.
 	briefAndFull = " --duration 1s --warmup 1s"
-	// briefAndLight is for a few clients, who would need minutes, and write too little for it to matter.
+	// briefAndLight is for a few clients, who would need minutes, and write too little for it to
+	// matter.
 	briefAndLight = " --duration 1s --warmup 300ms"
 	// atFixedRate is for latencies at a fixed rate. In a shorter round, one pause decides the p99.
 	atFixedRate = " --duration 3s --warmup 1s"
@@ -133,7 +137,8 @@ var sets = []set{
 	{"memory", 6, each("peers minimized --clients 1,256,4096 --callbacks=false,true --target millrace --peer openraft,raft-rs --duration 2s --warmup 300ms"),
 		func(r *result.Result) string { return label(withRelease(r), r.Callbacks, r.Clients) }},
 	{"deployed", 6, each("peers one-in-flight --clients 256 --net tcp,gnet" + apart + andRust + brief), byClientsAndLoops},
-	// Many syncs make a virtual machine pause, which inflates the tail of whatever uses more CPU time.
+	// Many syncs make a virtual machine pause, which inflates the tail of whatever uses more CPU
+	// time.
 	{eventLoops, 6, each(
 		"run one-in-flight --clients 256 --net tcp,gnet,tls,gnet-tls"+apart+inTmpfs+briefAndFull,
 		"run service --sessions --net tls,gnet-tls"+inTmpfs+briefAndFull,
@@ -143,7 +148,8 @@ var sets = []set{
 	{"fast-disk", 8, each("peers one-in-flight --clients 1" + andRust + inTmpfs + briefAndLight), byClients},
 	{"large-writes", 8, each("peers one-in-flight --clients 64 --payload 64KiB" + andRust + briefAndFull), byClients},
 	{"service", 6, each(forwarding), bySessions},
-	// With the profile's 256 clients, the other libraries leave the cores idle so often that their rounds are never quiet.
+	// With the profile's 256 clients, the other libraries leave the cores idle so often that their
+	// rounds are never quiet.
 	{busyService, 8, each(forwarding + " --clients 2048"), bySessions},
 	{"compression", 6, each(many + " --content json --payload 128,4KiB --compression none,s2,zstd --clients 256"), byCompression},
 	// A lone node stands for a leader with cores of its own.
@@ -227,7 +233,8 @@ func (s *set) method(at origin) method {
 	return m
 }
 
-// trial returns the set with one round, which is very short unless a profile needs its own duration.
+// trial returns the set with one round, which is very short unless a profile needs its own
+// duration.
 func (s set) trial() set {
 	s.rounds, s.calls = 1, slices.Clone(s.calls)
 	if s.name == largeState {

@@ -58,9 +58,9 @@ func pipelined(title string, payload int) column {
 
 const relativeToRust = "Millrace relative to raft-rs"
 
-// comparedRows has the set and series of each durable row of million whose load is also measured beside other
-// libraries. The table repeats those figures, since the machine's drift would make a second
-// measurement contradict them.
+// comparedRows has the set and series of each durable row of million whose load is also measured
+// beside other libraries. The table repeats those figures, since the machine's drift would make a
+// second measurement contradict them.
 var comparedRows = map[string][2]string{
 	"durable, 256 waiting clients": {"libraries", label(millrace, 256)},
 	"durable, 1 waiting client":    {"libraries", label(millrace, 1)},
@@ -88,7 +88,8 @@ func million(d *data) string {
 }
 
 // The columns of the README's comparison. Few waiting clients on a real disk are not among them:
-// their idle cores halt, which a virtual machine counts as CPU steal, so those rounds are rarely quiet.
+// their idle cores halt, which a virtual machine counts as CPU steal, so those rounds are rarely
+// quiet.
 var (
 	asService  = column{"as a service, 2,048 clients", busyService, func(target string) string { return label(target, false) }}
 	deep       = pipelined("4,096 writes in flight", 128)

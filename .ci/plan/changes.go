@@ -8,13 +8,13 @@ import (
 
 // changes is the difference between the base and the working tree.
 type changes struct {
-	// base is the commit to compare with. It is empty if none is known, and then every file counts as
-	// changed.
+	// base is the commit to compare with. It is empty if none is known, and then every file counts
+	// as changed.
 	base string
 	// origin says how the base was found.
 	origin string
-	// files lists the added, modified and deleted files, relative to the root. A renamed file appears
-	// under both names.
+	// files lists the added, modified and deleted files, relative to the root. A renamed file
+	// appears under both names.
 	files []string
 }
 

@@ -142,14 +142,15 @@ func platformChecks() []check {
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
 var withoutGoroutines = []string{".", "codec", "internal/lint", "internal/sealing", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
 
-// inVirtualTime lists the packages whose tests only compute. Under the race detector they need up to
-// ten minutes of a core, so a slow machine would exceed the usual timeout.
+// inVirtualTime lists the packages whose tests only compute. Under the race detector they need up
+// to ten minutes of a core, so a slow machine would exceed the usual timeout.
 var inVirtualTime = []string{"engine/storagetest", "engine/tests/histories", "engine/tests/lifetime", "engine/tests/sites"}
 
 func raceCommand(folder string) string {
 	if slices.Contains(inVirtualTime, folder) {
-		// In Go 1.26 the timers of a synctest bubble share one state of the race detector, which can
-		// crash if two processors run them at once (golang/go#78156). It finds races on one, too.
+		// In Go 1.26 the timers of a synctest bubble share one state of the race detector, which
+		// can crash if two processors run them at once (golang/go#78156). It finds races on one,
+		// too.
 		return "race " + folder + " -timeout 1h -cpu 1"
 	}
 	return "race " + folder

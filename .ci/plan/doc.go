@@ -23,6 +23,6 @@
 // # Reading order
 //
 // checks.go lists the checks. changes.go finds the base and the changed files, and packages.go the
-// code that a check uses. sampled.go finds the tests of which go test ./... runs only a sample; every
-// run has their full form. released.go reads the list of releases.
+// code that a check uses. sampled.go finds the tests of which go test ./... runs only a sample;
+// every run has their full form. released.go reads the list of releases.
 package main

@@ -16,7 +16,8 @@ import (
 // modulePath is the path of the main module. Nested modules continue it with their folders.
 const modulePath = "github.com/millrace/millrace"
 
-// pkg is what the plan needs to know about a folder of Go files. It counts the files of all platforms and build tags.
+// pkg is what the plan needs to know about a folder of Go files. It counts the files of all
+// platforms and build tags.
 type pkg struct {
 	imports, testImports []string // folders of this repository
 	hasTests             bool
@@ -42,7 +43,8 @@ var (
 	plantedFile = regexp.MustCompile(`(?m)^--- file (.+)$`)
 )
 
-// readTree parses the imports itself. go list would download the dependencies of every nested module.
+// readTree parses the imports itself. go list would download the dependencies of every nested
+// module.
 func (r repository) readTree() (*tree, error) {
 	root := os.DirFS(string(r))
 	t := &tree{packages: map[string]*pkg{}}
@@ -157,7 +159,8 @@ func sourceOf(folder string) watch {
 	}
 }
 
-// importsOf watches go.mod, and the code that some packages and their tests import, directly or not.
+// importsOf watches go.mod, and the code that some packages and their tests import, directly or
+// not.
 func (t *tree) importsOf(folders ...string) watch {
 	imported := map[string]bool{}
 	var visit func(folders []string)
@@ -191,8 +194,8 @@ func anyOf(watches ...watch) watch {
 	}
 }
 
-// below watches the files that begin with one of the patterns, except documentation. A pattern may have one list of
-// alternatives in braces, as in a shell.
+// below watches the files that begin with one of the patterns, except documentation. A pattern may
+// have one list of alternatives in braces, as in a shell.
 func below(patterns ...string) watch {
 	var watches []watch
 	for _, prefix := range expand(patterns...) {

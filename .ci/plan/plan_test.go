@@ -37,7 +37,8 @@ func TestChecksFollowTheirFiles(t *testing.T) {
 	}
 }
 
-// TestFullFormsAlwaysRun: a test that takes a sample runs in full without any change, and no other does.
+// TestFullFormsAlwaysRun: a test that takes a sample runs in full without any change, and no other
+// does.
 func TestFullFormsAlwaysRun(t *testing.T) {
 	const others = "\nfunc TestOther(t *testing.T) { testenv.Pick(1, 2); x.seeds() }\n"
 	for name, c := range map[string]struct{ helper, tests, want string }{

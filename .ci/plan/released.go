@@ -13,8 +13,8 @@ const releasedList = ".ci/released"
 
 var fullHash = regexp.MustCompile(`^[0-9a-f]{40}$`)
 
-// released returns the released commits, oldest first. It checks that the list has only grown: every
-// version of it in the history must be a prefix of the present one.
+// released returns the released commits, oldest first. It checks that the list has only grown:
+// every version of it in the history must be a prefix of the present one.
 func (r repository) released() ([]string, error) {
 	text, err := os.ReadFile(filepath.Join(string(r), releasedList))
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// samplers are the functions whose results differ between the default and the full form of the tests.
+// samplers are the functions whose results differ between the default and the full form of the
+// tests.
 var samplers = []string{"testenv.Full", "testenv.OnlyFull", "testenv.Sample"}
 
 // runnable matches the names of the functions that go test runs.
