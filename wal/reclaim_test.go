@@ -4,6 +4,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -203,6 +205,72 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 		t.Fatal("no file came back")
 	}
 	t.Logf("%d power cuts, %d files that were reclaimed came back", cuts, swept)
+}
+
+// Kill the process at each step of reclaiming, then cut the power at each step of the next Open.
+// Unlike a power cut, a kill leaves names that are visible but not durable, such as a new mark.
+func TestCrashAfterAKillWhileReclaiming(t *testing.T) {
+	t.Parallel()
+	rounds := reclaimSteps(t)
+	// The first round creates the mark, and the second one replaces it.
+	rounds = rounds[:min(len(rounds), testenv.Sample(2, 8))]
+	swept := 0
+	for _, n := range slices.Concat(rounds...) {
+		first := newWorldOf(4)
+		if killed, err := first.until(n, func() error { return first.busy(12) }); err != nil || !killed {
+			t.Fatalf("operation %d: killed %v, %v", n, killed, err)
+		}
+		w := first.on(first.mem)
+		cuts := uint64(0)
+		w.fault.Before(func(o vfs.Op, name string) {
+			if !changes(o) {
+				return
+			}
+			if o == vfs.OpRemove && label(name) == "segment" {
+				swept++
+			}
+			cuts++
+			for _, c := range []vfs.Crash{vfs.LoseAll(), vfs.RandomCrash(uint64(n)<<16 + cuts)} {
+				if err := w.survives(w.mem.Crash(c)); err != nil {
+					t.Fatalf("killed at %d, then %+v before %v %s: %v", n, c, o, name, err)
+				}
+			}
+		})
+		if err := w.open(); err != nil {
+			t.Fatalf("killed at %d: %v", n, err)
+		}
+		w.fault.Before(nil)
+		if err := w.close(); err != nil {
+			t.Fatalf("killed at %d: %v", n, err)
+		}
+	}
+	if swept == 0 {
+		t.Fatal("no Open deleted a segment")
+	}
+}
+
+// reclaimSteps returns the numbers of the operations that change the disk in each round of
+// reclaiming in [world.busy], from the new mark to the sync of the segment folder.
+func reclaimSteps(t *testing.T) (rounds [][]int) {
+	t.Helper()
+	var steps []int
+	probe, op := newWorldOf(4), 0
+	probe.fault.Before(func(o vfs.Op, name string) {
+		op++
+		reclaiming := len(steps) > 0 || filepath.Base(name) == markName+tempSuffix
+		if !reclaiming || !changes(o) {
+			return
+		}
+		steps = append(steps, op)
+		if o == vfs.OpSyncDir && name == segmentFolderOf(&probe.cfg) {
+			rounds = append(rounds, steps)
+			steps = nil
+		}
+	})
+	if err := probe.busy(12); err != nil {
+		t.Fatal(err)
+	}
+	return rounds
 }
 
 // lifeAfter cuts the power at each operation of a short run. It returns the number of cuts, and of

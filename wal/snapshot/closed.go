@@ -17,7 +17,8 @@ func DeleteUnreachable(cfg Config, base codec.Index) (Info, bool) {
 }
 
 // DeleteOlder is like [DeleteUnreachable], but needs no log: it deletes the oldest snapshot if a
-// newer one has a state and is intact. It reads all of the newer one to verify that.
+// newer one has a state and is intact. It reads all of the newer one to verify that, and syncs
+// the directory before it deletes.
 func DeleteOlder(cfg Config) (Info, bool) {
 	return deleteClosed(cfg, func(s *Store) codec.Index {
 		all := s.List()
@@ -25,6 +26,13 @@ func DeleteOlder(cfg Config) (Info, bool) {
 		for _, info := range all[:len(all)-1] {
 			needed = min(needed, info.Base.ID.Index)
 			if !info.Stateless && s.Verify(info) == nil {
+				// A killed process may have left the newer name visible but not durable. Without
+				// this sync, a crash could keep the deletion and lose that name too.
+				if err := s.fs.SyncDir(s.cfg.Dir); err != nil {
+					s.cfg.Logger.Warn("older snapshots were kept, because their directory could not be synced",
+						"dir", s.cfg.Dir, "error", err)
+					return 0
+				}
 				return needed
 			}
 		}

@@ -79,3 +79,34 @@ func TestSnapshotDeletedWhileTheStoreOpens(t *testing.T) {
 		t.Errorf("the store has %v, want the two that remain", all)
 	}
 }
+
+// A process that is killed while it commits a snapshot can leave a name that is not durable. If
+// DeleteOlder relied on that name, a power cut could take both snapshots.
+func TestDeleteOlderAfterAKill(t *testing.T) {
+	t.Parallel()
+	mem := vfs.NewMem()
+	fault := vfs.NewFault(mem)
+	cfg := testConfig(fault)
+	s := open(t, cfg)
+	mustTake(t, s, Meta{Base: baseAt(1, 10)}, stateAt(10))
+
+	// Continue as the next process would, between the rename and the sync of the directory.
+	next := testConfig(mem)
+	deleted := false
+	fault.Before(func(o vfs.Op, _ string) {
+		if o != vfs.OpSyncDir || len(files(t, next, snapshotSuffix)) < 2 {
+			return
+		}
+		_, deleted = DeleteOlder(next)
+		for seed := range uint64(32) {
+			after := testConfig(mem.Crash(vfs.Crash{Seed: seed, KeepName: 0.5}))
+			if _, found := open(t, after).Newest(); !found {
+				t.Errorf("seed %d: no snapshot is left", seed)
+			}
+		}
+	})
+	mustTake(t, s, Meta{Base: baseAt(1, 20)}, stateAt(20))
+	if !deleted {
+		t.Error("the older snapshot was not deleted")
+	}
+}
