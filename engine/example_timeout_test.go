@@ -73,8 +73,7 @@ func repeat(ctx context.Context, s *engine.Session, serial uint64, data []byte) 
 	for {
 		result, err := s.Retry(ctx, serial, data)
 		if engine.FateOf(err) == engine.FateNotDone {
-			// Only this attempt had no effect, for example because another call is sending the
-			// command.
+			// Only this attempt had no effect, as when another call is sending the command.
 			err = &engine.OpenCommandError{Session: s.ID(), Serial: serial, Cause: err}
 		}
 		if openSerial(err) == 0 || errors.Is(err, engine.ErrStopped) || errors.Is(err, engine.ErrTooLarge) {
