@@ -27,6 +27,7 @@ type (
 	syncsByPoint  struct{}
 	ticksByTime   struct{}
 	adoptsWithout struct{}
+	estimatesInt  struct{}
 )
 
 func (applies) Apply([]Entry, []Result) error    { return nil }
@@ -41,6 +42,7 @@ func (syncsLikeAKV) Sync() error                 { return nil }
 func (*syncsByPoint) Sync() (LogID, error)       { return LogID{}, nil }
 func (ticksByTime) Tick(time.Time) error         { return nil }
 func (adoptsWithout) Adopt(io.Reader) error      { return nil }
+func (estimatesInt) EstimateStateBytes() int     { return 0 }
 
 type (
 	inMemoryMachine struct {
@@ -91,6 +93,10 @@ type (
 		onDiskMachine
 		adoptsWithout
 	}
+	estimatesWrongly struct {
+		onDiskMachine
+		estimatesInt
+	}
 )
 
 // State machines on disk that sync in the background, or nearly do.
@@ -130,6 +136,7 @@ func TestNearMisses(t *testing.T) {
 		{sm: startsWrongly{}, warned: "writes wait for Sync at each snapshot: StartSync does not have the signature"},
 		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync of the engine.inBackground"},
 		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
+		{sm: estimatesWrongly{}, warned: "EstimateStateBytes() int64"},
 	} {
 		var said bytes.Buffer
 		cfg := Config{Logger: slog.New(slog.NewTextHandler(&said, nil)), EntryTime: c.entryTime}

@@ -40,6 +40,7 @@ func signatures(t reflect.Type) map[string]reflect.Type {
 	add(t.MethodByName("Close"))
 	add(t.MethodByName("Connected"))
 	add(t.MethodByName("Damage"))
+	add(t.MethodByName("EstimateStateBytes"))
 	add(t.MethodByName("FreeSpares"))
 	add(t.MethodByName("Groups"))
 	add(t.MethodByName("GroupsRemoved"))

@@ -6,7 +6,8 @@ import (
 )
 
 func TestSignaturesCoverAllFeatures(t *testing.T) {
-	ofMachines := []feature{optionalSnapshots, optionalDisk, optionalAdopt, optionalBackground, optionalCheck, optionalTicks}
+	ofMachines := []feature{optionalSnapshots, optionalDisk, optionalAdopt, optionalBackground,
+		optionalSize, optionalCheck, optionalTicks}
 	for _, f := range slices.Concat(ofMachines, logPart.features, groupLogPart.features, transportPart.features) {
 		got := signatures(f.is)
 		for m := range f.is.Methods() {
