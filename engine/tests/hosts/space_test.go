@@ -104,25 +104,35 @@ func (f fullFile) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
+// leaveTwoSnapshots runs a host until its group 2 has two snapshots, closes it, and returns their
+// files, oldest first.
+func leaveTwoSnapshots(t *testing.T, cfg engine.Config) []string {
+	t.Helper()
+	h := openLone(t, cfg)
+	two := h.lead(2, nil)
+	h.snapshot(two)
+	h.snapshot(two)
+	h.check(testbed.Err(two.Propose(t.Context(), []byte("follows the purge"))))
+	h.check(h.Close())
+	taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
+	if len(taken) != 2 {
+		t.Fatalf("snapshots %v, want two", taken)
+	}
+	return taken
+}
+
 // After a restart, the useless files of a group give way before the program has opened that group.
 func TestClosedGroupGivesWay(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		cfg, disk := loneConfig(t), &fullUntilGone{}
 		cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
-		h := openLone(t, cfg)
-		closed := h.lead(2, nil)
-		h.snapshot(closed)
-		h.snapshot(closed)
-		h.check(testbed.Err(closed.Propose(t.Context(), []byte("follows the purge"))))
-		h.check(h.Close())
-		taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
-		if len(taken) != 2 {
-			t.Fatalf("snapshots %v, want two", taken)
-		}
+		taken := leaveTwoSnapshots(t, cfg)
 		order := []string{filepath.Join(cfg.SnapshotDir, "2", "own.TEMP"), taken[0], taken[0] + ".1.broken"}
-		h.check(errors.Join(os.WriteFile(order[0], nil, 0o600), os.WriteFile(order[2], nil, 0o600)))
+		if err := errors.Join(os.WriteFile(order[0], nil, 0o600), os.WriteFile(order[2], nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
 
-		h = openLone(t, cfg)
+		h := openLone(t, cfg)
 		open := h.lead(1, nil)
 		for i, path := range order {
 			if absent(path) {

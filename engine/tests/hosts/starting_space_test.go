@@ -54,18 +54,9 @@ func TestStartingGroupGivesWay(t *testing.T) {
 		cfg := loneConfig(t)
 		disk := &slowVerify{fullUntilGone: &fullUntilGone{}, reached: make(chan struct{}), release: make(chan struct{})}
 		cfg.SnapshotFS, cfg.SnapshotDir = disk, t.TempDir()
-		h := openLone(t, cfg)
-		two := h.lead(2, nil)
-		h.snapshot(two)
-		h.snapshot(two)
-		h.check(testbed.Err(two.Propose(t.Context(), []byte("follows the purge"))))
-		h.check(h.Close())
-		taken, _ := filepath.Glob(filepath.Join(cfg.SnapshotDir, "2", "*.snapshot"))
-		if len(taken) != 2 {
-			t.Fatalf("snapshots %v, want two", taken)
-		}
+		taken := leaveTwoSnapshots(t, cfg)
 
-		h = openLone(t, cfg)
+		h := openLone(t, cfg)
 		one := h.lead(1, nil)
 		sm, _ := testbed.KeptMachine(0)
 		defer disk.holdStart(t, h.Host, taken[1], sm)()
