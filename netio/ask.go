@@ -23,17 +23,24 @@ import (
 //	                          <-------     answer, then both disconnect
 //
 // All of it must complete within Config.HandshakeTimeout, under the limits for connections without
-// a completed handshake. Link.Answer defines the meaning of the bytes.
+// a completed handshake. Each side counts from when it has the connection. The context of
+// Link.Answer gets a timeout of the same length, which starts later and does not extend the
+// connection's deadline. Link.Answer defines the meaning of the bytes.
 
-// QuestionBytesMax limits a request of [TCP.Ask], and its answer.
+// QuestionBytesMax limits a request of [TCP.Ask], and its answer. The answering node does not check
+// the size of its answer: the asker rejects a larger one with [codec.ErrCorrupt].
 const QuestionBytesMax = 64 << 10
 
 // Ask sends a request to whichever node listens at an address. It returns that node's handshake,
-// with an address at which it can be reached, and its answer.
+// with an address at which it can be reached, and its answer. If that node is a peer, Ask also
+// notes its address, and has the transport redial it without waiting.
 //
 // Errors: the context's, those of the connection, and one that wraps [ErrRefused] or [ErrUntrusted]
 // if one of the two nodes refuses the other. It logs nothing. The transport must have been started,
 // and not be closed during the call.
+//
+// If the node accepts the request but has no answer, the error is [io.EOF]. If the context ends
+// during a second attempt without TLS, the error may be the connection's instead of the context's.
 func (t *TCP) Ask(ctx context.Context, address string, request []byte) (codec.Handshake, []byte, error) {
 	if len(request) > QuestionBytesMax {
 		return codec.Handshake{}, nil, fmt.Errorf("question of %d bytes, limit %d: %w",
@@ -59,6 +66,7 @@ func (t *TCP) askOnce(
 ) (from codec.Handshake, answer []byte, err error) {
 	err = t.dial(ctx, address, func(c net.Conn) (err error) {
 		defer c.Close()
+		// closeOnEnd starts to watch ctx now. Only the function that ends the watch is deferred.
 		defer closeOnEnd(ctx, c)()
 		from, answer, err = t.askOn(c, request, secure)
 		return err
@@ -72,6 +80,7 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 	}
 	s := &peerConn{Conn: c, raw: c}
 	if secure {
+		// The asker does not know who listens there. Node ID 0 accepts any node of the cluster.
 		if s, err = t.secureDialed(c, 0); err != nil {
 			return from, nil, err
 		}
@@ -101,6 +110,7 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 		p.where.heard(from.Address, remote)
 		p.redialNow()
 	}
+	// Lift the handshake's limit on bytes read, and let TLS write straight to the connection.
 	s.begin(writeThrough)
 	if err := writeBlock(s, request); err != nil {
 		return from, nil, err
@@ -109,7 +119,8 @@ func (t *TCP) askOn(c net.Conn, request []byte, secure bool) (from codec.Handsha
 	return from, answer, err
 }
 
-// checkAnswerer returns an error unless a node of this cluster accepts the request.
+// checkAnswerer returns an error unless a node of this cluster accepts the request. With TLS,
+// which is when s.under is set, the certificate must also be valid for the ID that the node claims.
 func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	switch {
 	case s.under != nil && !s.party.Speaks(from.From):
@@ -124,7 +135,8 @@ func (t *TCP) checkAnswerer(s *peerConn, from *codec.Handshake) error {
 	return nil
 }
 
-// answerRequest serves the connection of a node that asks.
+// answerRequest serves the connection of a node that asks. As in a handshake, a connection that
+// breaks counts as [HandshakeTimedOut], whether or not its time was up.
 func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Handshake, remote string) (Cause, error) {
 	refuse := func(status codec.HandshakeStatus, cause Cause, err error) (Cause, error) {
 		_ = t.answer(s, hello, status) // refused, even if it doesn't hear why
@@ -132,6 +144,8 @@ func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Hands
 	}
 	switch {
 	case s.under != nil && !s.party.Speaks(hello.From):
+		// The connection has TLS, and its certificate is not valid for the ID that the asker
+		// claims.
 		err := fmt.Errorf("the peer says that it is node %d, but its certificate is for %v: %w",
 			hello.From, s.party, ErrUntrusted)
 		t.reportUntrusted(hello.From, err)
@@ -160,6 +174,7 @@ func (t *TCP) answerRequest(ctx context.Context, s *peerConn, hello *codec.Hands
 	hello.Address = reachable(hello.Address, remote)
 	answer := t.callAnswer(ctx, hello, request)
 	if answer == nil {
+		// The protocol has no message for this. The asker only sees the connection end.
 		return 0, nil
 	}
 	if err := writeBlock(s, answer); err != nil {
