@@ -14,30 +14,43 @@ import (
 // A cluster created from an imported state begins with an entry that stands for that state. Until a
 // leader appends to it, the entry promises nothing: the node discards it if a leader began
 // differently, and takes that leader's state.
+//
+// That entry has two forms. [origin.IsImport] recognizes the present one, whose index is at
+// least 2. Up to version 0.9, the first membership at index 1 stood for the state; [origin.IsFirst]
+// recognizes that. [origin.IsLeaderless] is true of both, and so a base of either form counts as
+// imported here.
 
+// onlyImported reports whether the log is an imported base with no entry after it.
 func (l *raftLog) onlyImported() bool {
 	return l.last == l.base && !l.base.IsZero() && origin.IsLeaderless(l.base)
 }
 
 // isImport reports whether this log began with an imported state at that index. A peer's
 // acknowledgement of it promises nothing: no commit depends on it, and the peer may lose it to a
-// damaged file or to another leader's import, without an older disk.
+// damaged file or to another leader's import. Such a loss is no sign that the peer's disk was
+// restored from an older copy.
 func (c *Core) isImport(index codec.Index) bool { return index != 0 && index == c.log.imported }
 
 // checkOrigin marks the log as obsolete if the leader's cluster began with another state than this
-// log. For an import, it also clears the mark if both began alike.
+// log. If the base is an [origin.IsImport], it also clears the mark unless they are known to
+// differ.
 func (c *Core) checkOrigin(in *Input) {
 	at, kind := in.Message.Log, in.Message.Kind
 	switch {
 	case !c.log.onlyImported():
 	case origin.IsFirst(c.log.base):
-		// The leader names another first entry, or is about to send it.
+		// An append names the entry before its frame. At index 1 that is the leader's first entry,
+		// and at index 0 the leader is about to send its own. An append further on says nothing
+		// about the first entry, so the absence of a mismatch does not clear the mark.
 		if kind == codec.MessageAppend && at.Index <= 1 && at != c.log.base {
 			c.logObsolete = true
 		}
 	case kind == codec.MessageSnapshot:
 		c.logObsolete = !origin.Same(in.Base, c.log.baseAt(c.log.base))
 	default:
+		// Different imports may have equal log IDs, so the engine compares the clusters'
+		// fingerprints. OtherOrigin is also false if it doesn't know the leader's, but it then
+		// refuses appends that could match this import (rule 3 of package peers).
 		c.logObsolete = in.OtherOrigin
 	}
 }
@@ -47,6 +60,8 @@ func (c *Core) replacementIndex() codec.Index {
 	if c.unwrittenBase == nil {
 		return c.log.base.Index + 1 // a stored log can only begin anew after its base
 	}
+	// Nothing is stored yet, so the log can begin anew even at the lowest index that an import can
+	// have. A base at index 1 is lower still, and can be replaced at its own index.
 	return min(c.log.base.Index, origin.ImportIndexMin)
 }
 
@@ -59,12 +74,15 @@ func (c *Core) replacesObsolete(in *Input) bool {
 	case id.Index < c.replacementIndex():
 		return false
 	case in.MetadataOnly:
-		// The state machine would seem to have the state up to there already.
+		// No state would replace the imported one. As that reaches the new base,
+		// [Core.wantsSnapshot] would take it for the leader's state and never ask for the real one.
+		return false
+	case origin.IsImport(own) && id.Compare(own) < 0:
+		// A node starts from the snapshot with the greatest log ID, so a crash would bring this
+		// import back.
 		return false
 	}
-	// A node starts from the snapshot with the greatest log ID, so a crash would bring this import
-	// back.
-	return !origin.IsImport(own) || id.Compare(own) >= 0
+	return true
 }
 
 // purge makes the last entry of a frame the base. The entry is durable.
@@ -74,14 +92,15 @@ func (l *raftLog) purge(to codec.LogID) {
 		gone = l.frames.find(to.Index + 1)
 	}
 	l.frames.DropFirst(gone)
-	run := 0
-	for run+1 < len(l.runs) && l.runs[run+1].first <= to.Index+1 {
-		run++
+	// The entries of each leader form one element of runs. Those that end by the new base go.
+	firstKept := 0
+	for firstKept+1 < len(l.runs) && l.runs[firstKept+1].first <= to.Index+1 {
+		firstKept++
 	}
 	if to == l.last {
 		l.runs = l.runs[:0]
 	} else {
-		l.runs = append(l.runs[:0], l.runs[run:]...)
+		l.runs = append(l.runs[:0], l.runs[firstKept:]...)
 		l.runs[0].first = to.Index + 1
 	}
 	before := 0
@@ -92,6 +111,7 @@ func (l *raftLog) purge(to codec.LogID) {
 	clear(l.memberships[len(kept):])
 	l.memberships = kept
 	if l.headersTo <= to.Index {
+		// The last frame that came without its entries, as a witness gets them, is gone.
 		l.headersTo = 0
 	}
 	l.base = to

@@ -42,7 +42,7 @@ func (c *Core) install(in *Input) {
 	// The answer has no stamp: the transfer stamps its messages outside the leader's core, which
 	// could not relate them to its own.
 	reply := codec.Message{Kind: codec.MessageAppendReply, Stream: m.Stream}
-	if !c.follow(in.Peer, m) {
+	if accepted := c.follow(in.Peer, m); !accepted {
 		reply.Vote, reply.Status = c.vote, codec.StatusRefused
 		c.sendNow(in.Peer, codec.LaneAppend, reply, codec.FrameMeta{})
 		return
