@@ -106,10 +106,10 @@ type relief struct {
 	seen uint64                  // newest segment when the free space was last read
 }
 
-// nearlyFull reports whether the disk has less room than the log may fill before it looks again,
-// one segment later, and until groups have then purged it: a few batches. It looks once for each
-// newest segment.
-func (r *relief) nearlyFull(l *Log, newest uint64) bool {
+// probeNearlyFull reports whether the disk has less room than the log may fill before it looks
+// again, one segment later, and until groups have then purged it: a few batches. It looks once for
+// each newest segment, and returns false on further calls.
+func (r *relief) probeNearlyFull(l *Log, newest uint64) bool {
 	if r.seen == newest || r.from.Load() == nil {
 		return false
 	}

@@ -30,9 +30,9 @@ func newStagger(node codec.NodeID, segmentBytes int) stagger {
 	return stagger{left: 1 + int((1-early)*float64(segmentBytes))}
 }
 
-// wrote counts a batch, which may have begun a segment, and reports whether the first segment ends
-// with it.
-func (s *stagger) wrote(bytes int, rolled bool) (ends bool) {
+// noteBatch counts a batch, which may have begun a segment, and reports whether the first segment
+// ends with it.
+func (s *stagger) noteBatch(bytes int, rolled bool) (ends bool) {
 	if s.left == 0 || rolled {
 		s.left = 0
 		return false
