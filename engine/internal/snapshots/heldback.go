@@ -56,7 +56,8 @@ func (ss *sending) noteHeldBack(s *send) {
 		keepsUp := run.written.Load()-s.held <= shipment.RateLimited
 		limited = keepsUp && pace.Delays(shipment.Writing, now)
 	}
-	if s.heldBack.observe(g.member.Now(), s.info.Base.ID, limited) {
+	reachedMax := s.heldBack.observe(g.member.Now(), s.info.Base.ID, limited)
+	if reachedMax {
 		g.logHeldBack(s.to.To, s.info.Base.ID)
 	}
 }
@@ -70,7 +71,8 @@ func (r *receiving) noteHeldBack(chunk *codec.Packet) {
 		return
 	}
 	limited := pace.Delays(shipment.Receiving, g.env.Now())
-	if r.heldBack.observe(g.member.Now(), chunk.Message.Log, limited) {
+	reachedMax := r.heldBack.observe(g.member.Now(), chunk.Message.Log, limited)
+	if reachedMax {
 		g.logHeldBack(chunk.Node, chunk.Message.Log)
 	}
 }

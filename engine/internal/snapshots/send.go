@@ -26,7 +26,8 @@ const (
 	// sendRetryMin and sendRetryMax bound the wait after a sender has failed.
 	sendRetryMin, sendRetryMax = 200 * time.Millisecond, 30 * time.Second
 	// installTimeouts is how many election timeouts a peer that holds the whole file may keep
-	// others waiting. One with files of an earlier cluster never installs it.
+	// others waiting. There must be a limit, because a peer may never install the file, for example
+	// if its own files are from an earlier cluster.
 	installTimeouts = 5
 )
 
@@ -45,26 +46,36 @@ type sending struct {
 //
 // Owner: the member's rounds.
 type send struct {
-	to     consensus.SnapshotSend // newest request of the core
-	asked  consensus.Instant      // start of the wait for its turn
-	sender *shipment.Sender       // nil while it waits for its turn, a snapshot or a retry
-	info   snapshot.Info          // what it sends; without size and hash while that is written
-	draft  *draft                 // of info, if the peer got its start while it was written
-	ticket *slots.Ticket          // nil once the peer holds everything
-	held   int64                  // by the peer, as of the last round
+	to consensus.SnapshotSend // newest request of the core
+	// asked is the time at which it began to wait for its turn.
+	asked  consensus.Instant
+	sender *shipment.Sender // nil while it waits for its turn, a snapshot or a retry
+	info   snapshot.Info    // what it sends; without size and hash while that is written
+	draft  *draft           // of info, if the peer got its start while it was written
+	// ticket is its slot among the transfers of all groups, or its place in the queue for one. It
+	// is nil before it asks, and once the peer holds the whole file.
+	ticket *slots.Ticket
+	// held is how many bytes of the file the peer had when [sending.noteHeld] last saw a change. A
+	// new sender inherits the value until that next runs.
+	held int64
 	// install is the time by which the peer should have installed the snapshot. It is 0 until the
 	// peer holds the whole file.
 	install consensus.Instant
-	retry   consensus.Instant // earliest start of the next sender after a failure
+	// retry is the earliest time at which the next sender may start after a failure.
+	retry   consensus.Instant
 	backoff time.Duration
-	alive   bool              // the peer has recently answered
-	told    consensus.Instant // when its progress was last logged
+	alive   bool // the peer has recently answered
+	// told is the time at which its progress was last logged.
+	told consensus.Instant
 	// unblocks says that the peer gets a base without a state first; see unblock.go.
 	unblocks bool
 	stall    stall
-	heldBack heldBack
+	heldBack heldBack // for how long the default rate limit has slowed the transfer
 }
 
+// stop gives up the slot and the sender, if there are any. It reports no [event.SnapshotSendEnded],
+// and not all callers do: a transfer ends without one if the vote changes, if the peer needs
+// another snapshot, or if the group stops.
 func (s *send) stop() {
 	s.ticket.End()
 	s.ticket, s.install = nil, 0
@@ -164,6 +175,7 @@ func (ss *sending) isSending() bool {
 // end.
 func (ss *sending) awaitsWriter(s *send) bool {
 	if s.sender != nil {
+		// The size is 0 until the draft is complete. A base alone has no size either, but no draft.
 		return s.draft != nil && s.info.Size == 0
 	}
 	if !s.alive {
@@ -180,10 +192,12 @@ func (ss *sending) noteHeld(s *send) {
 	}
 	switch held := s.sender.Progress().Held; {
 	case held >= s.info.Size && s.info.Size > 0:
+		// A size of 0 would mean an unfinished draft or a base alone, and so no whole file to hold.
 		s.ticket.End()
 		s.ticket, s.install = nil, ss.g.member.Now().Add(installTimeouts*ss.g.cfg.ElectionTimeoutMax)
 	case held != s.held:
 		// Renew the slot only on progress, so that a stuck peer does not keep other groups waiting.
+		// The sender of a file already has its slot, so TryHold can't fail and only notes the time.
 		s.held = held
 		s.ticket.TryHold()
 	}
@@ -239,14 +253,18 @@ func (ss *sending) startWaiting() {
 			info = d.info
 		}
 		if running >= g.cfg.SentMax {
-			if postponed := ss.postponeStuckSender(); !postponed {
+			// The stuck sender stops before this peer asks for a slot. If other groups get the
+			// slots, neither transfer runs for a while.
+			postponed := ss.postponeStuckSender()
+			if !postponed {
 				return
 			}
 			running--
 		}
 		// A base alone reads no file, so it needs no slot.
 		if !s.onlyBase() {
-			if granted := g.askForSlot(&s.ticket, g.limits.Send); !granted {
+			granted := g.askForSlot(&s.ticket, g.limits.Send)
+			if !granted {
 				continue
 			}
 		}
@@ -257,7 +275,8 @@ func (ss *sending) startWaiting() {
 
 // postponeStuckSender makes room for a waiting peer. It stops one sender whose peer no longer
 // answers, or does not install the file that it holds, and reports whether there was one. That
-// transfer continues once its peer answers and it has a slot again.
+// transfer continues once its peer answers and it has a slot again. The event carries
+// [shipment.ErrSilent] in both cases, even though a peer that does not install may still answer.
 func (ss *sending) postponeStuckSender() bool {
 	g := ss.g
 	i := slices.IndexFunc(ss.sends, func(s *send) bool {
@@ -297,7 +316,8 @@ func (ss *sending) wantsSnapshot() bool {
 		if !ready {
 			continue
 		}
-		// A snapshot that is taken before the state machine was given AtLeast would be too old.
+		// Given is the last index handed to the state machine. A snapshot that is taken before that
+		// reaches AtLeast would be too old.
 		if _, exists := ss.sendable(s); !exists && s.to.AtLeast <= ss.g.member.Given() {
 			return true
 		}
@@ -341,6 +361,7 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 	// first.
 	past := info.Past
 	if past.Origin == 0 {
+		// No digest came with the snapshot, but the member may still know it.
 		past = g.member.DigestAt(info.Base.ID.Index)
 	}
 	g.member.SendSnapshotDigest(to, info.Base.ID, past)
@@ -387,7 +408,8 @@ func (ss *sending) suspect(info snapshot.Info) {
 		what := "snapshot could not be verified"
 		if Unreadable(err) {
 			what = "snapshot is damaged and will not be sent again"
-			err = errors.Join(err, g.SetAside(info, err))
+			setAsideErr := g.SetAside(info, err)
+			err = errors.Join(err, setAsideErr)
 		}
 		if err != nil {
 			g.env.Post(func() { g.log.Error(what, "snapshot", info.Base.ID, "error", err) })
@@ -408,6 +430,9 @@ func (ss *sending) broken(peer codec.NodeID) {
 	}
 }
 
+// deadline returns the time of the next retry. It leaves out the times by which peers should have
+// installed: those matter only if another peer waits, and a leader's heartbeats cause rounds
+// anyway.
 func (ss *sending) deadline() consensus.Instant {
 	at := consensus.Never
 	for _, s := range ss.sends {
