@@ -13,6 +13,9 @@ import (
 // Rules 3 and 4. A cluster's fingerprint is a hash of its first membership and of the state that it
 // began with. Vote requests and their replies carry it. The log yields it while it holds the first
 // membership, and it is stored before a purge. A node that joined later takes over its leader's.
+//
+// A probe asks for a peer's fingerprint. On the wire it is a request for a pre-vote, and its answer
+// is a vote reply, so all that is said here of vote requests includes pre-votes and probes.
 
 // clusterState is what a peer has reported about its cluster.
 type clusterState struct {
@@ -21,10 +24,13 @@ type clusterState struct {
 	// lastLog is the last entry that it has reported with that fingerprint, zero for none.
 	lastLog codec.LogID
 	// candidacy is the leadership for which the peer last asked for a vote, and
-	// candidateFingerprint the fingerprint in that request.
+	// candidateFingerprint the fingerprint in that request. A leader's probe names its current
+	// leadership.
 	candidacy            codec.LeaderID
 	candidateFingerprint uint64
-	// answeredAt is just after the peer last answered a vote request, or could not be reached.
+	// answeredAt is just after the peer last answered a vote request, or could not be reached. It
+	// is that time plus 1, so that [Table.ProbeAnswer] counts an answer from the very instant at
+	// which its caller began to ask, but never the zero value.
 	answeredAt consensus.Instant
 	// verifiedFor is this node's leader ID when the peer last reported a matching fingerprint. A
 	// leader sends the peer no appends and no heartbeats until this is the current one.
@@ -55,7 +61,8 @@ func (c *clusterState) lastLogAfter(m *codec.Message) codec.LogID {
 }
 
 // SharedEntries is the number of entries that clusters have in common if they began with the same
-// membership: that membership, and the blank entry of the first leader.
+// membership: that membership, and the blank entry of the first leader. Equal logs prove that two
+// nodes are in one cluster only if they are longer than that.
 const SharedEntries = 2
 
 // Fingerprint returns the fingerprint of this member's cluster, 0 if it is unknown.
@@ -82,8 +89,10 @@ func (t *Table) saveFingerprint() {
 }
 
 // adoptFingerprint takes over the fingerprint of a leader that has committed an entry of its own
-// here, which proves that both nodes are in one cluster. Only the leader's vote request counts:
-// before that, another leader may have replaced its log.
+// here, which proves that both nodes are in one cluster. Only the fingerprint in a vote request
+// for the current leadership counts. One that the same node reported earlier may be outdated, since
+// another leader may have replaced that node's import in between. This node would then store the
+// fingerprint of another cluster.
 func (t *Table) adoptFingerprint() {
 	s := t.member.Status()
 	follows := s.Role != consensus.Leader && s.Leader != 0
@@ -99,7 +108,8 @@ func (t *Table) adoptFingerprint() {
 }
 
 // AddVoteInfo completes a vote request or reply of this node, and leaves other messages as they
-// are.
+// are. For a witness's reply it also sends a packet: the newest digest that the witness has from
+// its leader.
 func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 	if !control.IsVote(m) {
 		return
@@ -118,6 +128,8 @@ func (t *Table) Probe(id codec.NodeID) { t.member.SendControl(id, t.probe()) }
 
 func (t *Table) probe() control.ClusterProbe {
 	status := t.core.Status()
+	// A node that has never voted has term 0, and the peer's core drops a request with that term as
+	// malformed.
 	probe := control.ClusterProbe{
 		Sender: codec.LeaderID{Term: max(status.Vote.Leader.Term, 1), Node: t.cfg.Node},
 		SentAt: int64(t.member.Now()),
@@ -125,7 +137,9 @@ func (t *Table) probe() control.ClusterProbe {
 	if m := t.core.Membership(); m != nil {
 		probe.Mode, probe.Fingerprint = m.Mode, t.fingerprint
 	}
-	// A leader names its last entry, so that no learner believes that its vote is needed.
+	// A learner that is asked for its vote by a node with an older log concludes that it is needed,
+	// and campaigns. A leader names its last entry to prevent that. Other nodes name none, so that
+	// the pre-vote is refused.
 	if status.Role == consensus.Leader {
 		probe.LastLog = status.LastLog
 	}
@@ -136,12 +150,15 @@ func (t *Table) probe() control.ClusterProbe {
 // a node of another cluster follow it (rule 4). Voters answer when they are asked for their votes.
 // Every leader probes the others anew, since the last one may not have. A peer that is down is
 // probed until it answers, since it may come back with old files.
+//
+// A leader that doesn't know its own fingerprint is exempt, since it has nothing to compare with.
 func (t *Table) needsProbe(p *peer) bool {
 	return p.cluster.verifiedFor != t.core.Vote().Leader && t.fingerprint != 0 && t.core.Leads()
 }
 
 // handleProbeReply handles a member's answer to a leader's probe, and lets the core start to
-// replicate to it.
+// replicate to it. The answer has already passed rule 3 in [Table.Admit], which compared the
+// fingerprints.
 func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 	n, member := t.core.Membership().Node(p.id)
 	if !member {
