@@ -7,8 +7,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
-// report passes a notice on: first to the event streams, and then to the log. The logger omits
-// attributes that are nil, node 0, or a zero log ID or vote.
+// report turns a notice into an event for programs, a log line for operators, or both, in that
+// order. Each case below decides which; internal/event/notice.go says what the notices mean. The
+// logger omits attributes that are nil, node 0, or a zero log ID or vote.
 func (l *loop) report(n event.Notice) {
 	switch n.Topic() {
 	case event.AboutLeadership:
@@ -105,7 +106,8 @@ func (l *loop) reportNode(n event.Notice) {
 		l.reportFailure(n.Err)
 	case event.NodeCloses: // Close logs this itself if it has to wait long
 	case event.NodeRolledBack:
-		l.emit(DiskWentBack{l.cfg.NodeID, n.Last, n.Known})
+		// The log now ends at Last, although it once had the committed entry Known.
+		l.emit(DiskWentBack{Node: l.cfg.NodeID, Last: n.Last, Known: n.Known})
 		log.Error("data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
 			"peer", n.ToldBy, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
 	case event.DataReplaced:
@@ -118,7 +120,8 @@ func (l *loop) reportNode(n event.Notice) {
 		l.emit(DiskRecovered{n.Stalled})
 		log.Info("disk has recovered", "waited", unlessZero(n.Stalled))
 	case event.StatesDiverged:
-		l.emit(StatesDiverged{n.Alone, n.First, n.Last})
+		// Alone is the ID of the one node that differs from all others, or 0 if that is unknown.
+		l.emit(StatesDiverged{Alone: n.Alone, First: n.First, Last: n.Last})
 		args := []any{"peer", n.Alone, "first", n.First, "last", unlessZero(n.Last)}
 		if n.Alone != 0 {
 			l.logs.stateMachine.Error("peer's state differs from all other nodes: the peer is stopping; replace it", args...)
@@ -130,6 +133,7 @@ func (l *loop) reportNode(n event.Notice) {
 	}
 }
 
+// reportClock logs under the key "waited" the size of an offset or a jump, not of a wait.
 func (l *loop) reportClock(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
@@ -153,6 +157,7 @@ func (l *loop) reportLevel(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
 	case event.LevelRaised:
+		// This notice and the next are only about entry time. Member data has its own pair below.
 		log.Info("raised the cluster's protocol level to enable entry time; older versions are now rejected",
 			"entry", n.Membership)
 	case event.LevelAwaited:
@@ -178,14 +183,17 @@ func (l *loop) reportPeer(n event.Notice) {
 		l.emit(PeerConnected{n.Peer})
 		log.Debug("peer is reachable", "peer", n.Peer)
 	case event.PeerFailed:
+		// The connection ended, could not be established, or has a full queue. The peer may be
+		// fine.
 		l.emit(PeerFailed{n.Peer})
 		log.Debug("packets to peer may have been lost", "peer", n.Peer)
 	case event.PeerLost:
+		// The peer is reachable. What it has lost is part of its log.
 		l.emit(PeerLost{n.Peer, n.Match})
 		log.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
 			"copy of its data directory", "peer", n.Peer, "index", unlessZero(n.Match))
 	case event.PeerRolledBack:
-		l.emit(DiskWentBack{n.Peer, n.Last, n.Known})
+		l.emit(DiskWentBack{Node: n.Peer, Last: n.Last, Known: n.Known})
 		log.Error("peer has an older copy of its data directory: it can't vote or lead until it has caught up",
 			"peer", n.Peer, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
 	case event.PeerSilent:
@@ -194,9 +202,13 @@ func (l *loop) reportPeer(n event.Notice) {
 	case event.PeerAnswers:
 		log.Info("peer is responding again", "peer", n.Peer)
 	case event.PeerWrongDisk:
+		// This is found in a new membership. If a connection is refused, [Raft.reportRefused] emits
+		// the PeerRefused.
 		log.Error("peer's node ID is bound to a different data directory: open it with the original one, or add it under a new ID",
 			"peer", n.Peer)
 	case event.PeerDisagrees:
+		// The core has dropped one message, whose vote mode is not this cluster's. That is only
+		// logged.
 		l.logs.warnRarely(log, "dropping messages of a peer with another vote mode", n.Peer, errOtherMode)
 	case event.PeerOtherCluster:
 		l.emit(PeerRefused{n.Peer, n.Err})
@@ -227,11 +239,13 @@ func (l *loop) reportSnapshot(n event.Notice) {
 		l.emit(SnapshotTaken{n.Snapshot, n.Bytes})
 		log.Info("snapshot taken", "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
 	case event.SnapshotFailed:
+		// internal/snapshots/create.go has logged the failure.
 		l.emit(SnapshotFailed{n.Err})
 	case event.SnapshotSendStarted:
 		l.emit(SnapshotSendStarted{n.Peer, n.Snapshot, n.Bytes})
 		log.Info("snapshot sending started", "peer", n.Peer, "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
 	case event.SnapshotSendEnded:
+		// internal/snapshots/send.go logs the end, and any failure, with the sender's progress.
 		l.emit(SnapshotSendEnded{n.Peer, n.Snapshot, n.Err})
 	case event.SnapshotInstalled:
 		l.emit(SnapshotInstalled{n.Snapshot, n.Bytes, n.Peer})
