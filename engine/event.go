@@ -310,7 +310,9 @@ type SnapshotSendStarted struct {
 	Bytes    int64
 }
 
-// SnapshotSendEnded: the peer no longer needs the snapshot, or sending it failed with Cause.
+// SnapshotSendEnded: the peer no longer needs the snapshot, or sending it failed with Cause. A
+// transfer that this node stops itself, such as when it loses the leadership, may have no such
+// event.
 type SnapshotSendEnded struct {
 	Peer     NodeID
 	Snapshot LogID
