@@ -164,14 +164,16 @@ func (s *StreamStage) Truncations() uint64 { return s.truncations }
 
 // Loaded continues the stream that waited for the frame, if it still does. It returns the error of
 // a read that should have succeeded: the log lost a frame. The stream then stays blocked until the
-// caller calls [StreamStage.Reset].
+// caller calls [StreamStage.Reset]. Whenever a frame is missing, the waiting packets that are not
+// appends are still sent.
 func (s *StreamStage) Loaded(cold ColdFrame) error {
+	c := s.waiting[cold.Peer]
 	// Only a truncation excuses a failed read. Check that first, so that damage is reported even if
 	// no stream waits for the frame any more.
 	if cold.Err != nil && cold.truncations == s.truncations {
+		s.sendAllButAppends(c)
 		return cold.Err
 	}
-	c := s.waiting[cold.Peer]
 	// The stream may have been reset during the read, and may wait for another frame by now.
 	if c == nil || c.readID != cold.Ticket {
 		return nil
@@ -197,8 +199,28 @@ func (s *StreamStage) Loaded(cold ColdFrame) error {
 	return nil
 }
 
-// lose ends a peer's stream: it drops the waiting packets, and [StreamStage.Lost] reports the peer.
+// sendAllButAppends releases the other packets of a stream whose appends are about to be dropped.
+// c may be nil. The protocol repeats appends, but nothing repeats a forwarded write or its answer:
+// its caller would wait until a timeout, although the connection works.
+func (s *StreamStage) sendAllButAppends(c *coldStream) {
+	if c == nil {
+		return
+	}
+	var appends []streamPacket
+	for _, sp := range c.packets {
+		if !sp.meta.IsZero() || sp.packet.Message.Kind == codec.MessageAppend {
+			appends = append(appends, sp)
+		} else {
+			s.out[codec.LaneAppend] = append(s.out[codec.LaneAppend], sp.packet)
+		}
+	}
+	c.packets = appends
+	c.data = 0
+}
+
+// lose ends a peer's stream: it drops the waiting appends, and [StreamStage.Lost] reports the peer.
 func (s *StreamStage) lose(peer codec.NodeID) {
+	s.sendAllButAppends(s.waiting[peer])
 	delete(s.waiting, peer)
 	if !slices.Contains(s.lost, peer) {
 		s.lost = append(s.lost, peer)

@@ -18,6 +18,8 @@ func (r *recorder) Send(lane codec.Lane, packets []codec.Packet) {
 		what := "empty"
 		if !p.Frame.IsZero() {
 			what = fmt.Sprint(p.Frame.Meta().First)
+		} else if p.Message.Kind != 0 {
+			what = p.Message.Kind.String()
 		}
 		r.sent = append(r.sent, fmt.Sprintf("%v>%d:%s", lane, p.Node, what))
 	}
@@ -191,6 +193,56 @@ func TestFramePurgedWhileItWaits(t *testing.T) {
 	h.finishReads()
 	if lost := h.stage.Lost(nil); h.err != nil || len(lost) != 1 || lost[0] != 2 {
 		t.Errorf("lost %v, error %v; want the stream of node 2, and no error", lost, h.err)
+	}
+}
+
+// The connection still works when a frame is gone, and nothing repeats a forwarded write or its
+// answer. If they were dropped with the appends, their callers would wait until a timeout.
+func TestOnlyAppendsAreLostWithAFrame(t *testing.T) {
+	// Each case spoils frame 1 or 2, and returns what is sent before the other packets.
+	for name, spoil := range map[string]func(h *streamHarness) []string{
+		"purged": func(h *streamHarness) []string {
+			delete(h.log.cold, 1)
+			h.stage.Truncated()
+			return nil
+		},
+		"overwritten": func(h *streamHarness) []string {
+			h.log.cold[1] = testFrame(t, 2, 1, "another leader's")
+			return nil
+		},
+		"unreadable": func(h *streamHarness) []string {
+			delete(h.log.cold, 1)
+			return nil
+		},
+		"overwritten in memory, behind the first": func(h *streamHarness) []string {
+			h.log.hot[2] = testFrame(t, 2, 2, "another leader's")
+			return []string{"append>2:1"}
+		},
+	} {
+		h := newStreamHarness(t)
+		send := func(kind codec.MessageKind) {
+			p := codec.Packet{Node: 2, Message: codec.Message{Kind: kind}}
+			if kind != codec.MessageAppend {
+				p.Data = codec.SealData(make([]byte, codec.DataHeaderSize+1))
+			}
+			h.stage.Send(codec.LaneAppend, p, codec.FrameMeta{})
+		}
+		h.send(2, 1)
+		h.send(2, 2)
+		send(codec.MessageForwardReply)
+		h.send(2, 4)
+		send(codec.MessageAppend)
+		send(codec.MessageForward)
+		want := spoil(h)
+		h.finishReads()
+		held := h.stage.HeldData(2)
+		if h.err != nil {
+			h.stage.Reset(2)
+		}
+		want = append(want, "append>2:forward-reply", "append>2:forward")
+		if got := h.flushed(); got != fmt.Sprint(want) || held != 0 {
+			t.Errorf("%s: sent %s and holds %d bytes, want %s and none", name, got, held, want)
+		}
 	}
 }
 
