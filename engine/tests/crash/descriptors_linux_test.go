@@ -20,11 +20,21 @@ type starved struct {
 	mu   sync.Mutex
 	dirs []string
 	two  chan struct{}
+	// waiting counts the file operations that wait for a descriptor. resumed is signaled whenever
+	// one of them continues.
+	waiting int
+	resumed sync.Cond
 }
 
 func (s *starved) Write(line []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if bytes.Contains(line, []byte("out of file descriptors, waiting for one")) {
+		s.waiting++
+	} else if bytes.Contains(line, []byte("got a file descriptor, continuing")) {
+		s.waiting--
+		s.resumed.Signal()
+	}
 	for i, dir := range s.dirs {
 		if bytes.Contains(line, []byte("out of file descriptors")) && bytes.Contains(line, []byte(filepath.Join(dir, "wal"))) {
 			s.dirs = append(s.dirs[:i:i], s.dirs[i+1:]...)
@@ -37,6 +47,15 @@ func (s *starved) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// awaitResumed returns once no file operation waits for a descriptor.
+func (s *starved) awaitResumed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.waiting > 0 {
+		s.resumed.Wait()
+	}
+}
+
 // TestNoFileDescriptorForAMoment takes all file descriptors from a process with three nodes whose
 // logs reach the end of their segments together. No node stops, and all work again once there are
 // descriptors. No other test may run meanwhile, because it would lack them too.
@@ -45,6 +64,7 @@ func TestNoFileDescriptorForAMoment(t *testing.T) {
 	dirs := nodeDirs(t.TempDir())
 	l, b := layout{Dirs: dirs, Addresses: loopback.Addresses(t, 3), Seed: r.Uint64()}, newAnswerLog()
 	line := &starved{dirs: dirs, two: make(chan struct{})}
+	line.resumed.L = &line.mu
 	s, machines, err := openNodes(&l, slog.New(slog.NewTextHandler(line, nil)))
 	if err != nil {
 		t.Fatal(errors.Join(err, s.close()))
@@ -72,6 +92,9 @@ func TestNoFileDescriptorForAMoment(t *testing.T) {
 	promisedAfter(t, b, have+100)
 	cancel()
 	running.Wait()
+	// Two nodes can commit while the third still pauses before its next attempt. Close would end
+	// that wait with an error.
+	line.awaitResumed()
 	for i := range s {
 		if err := s[i].Load().Err(); err != nil {
 			t.Errorf("node %d ended: %v", i+1, err)
