@@ -261,7 +261,12 @@ func TestLoopBoundsRepliesToAPeerThatNeverReads(t *testing.T) {
 	b := start(t, tlsConfig(t, 2), got, func(b *TCP) {
 		b.wrapListener = func(l net.Listener) net.Listener { return smallSendBuffers{l} }
 	})
-	p := newRecordPeer(t, rawTCP(t, b.Addr()))
+	// Linux would otherwise grow the peer's buffer to hold up to 32 MiB of replies.
+	raw := rawTCP(t, b.Addr())
+	if err := raw.(*net.TCPConn).SetReadBuffer(128 << 10); err != nil {
+		t.Fatal(err)
+	}
+	p := newRecordPeer(t, raw)
 	p.greet(p.hello())
 	next := p.keyUpdates()
 	var err error
