@@ -12,7 +12,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -277,7 +276,7 @@ func TestLoopBoundsRepliesToAPeerThatNeverReads(t *testing.T) {
 		_ = p.raw.SetDeadline(time.Now().Add(waitTimeout)) // Write returns the error of a closed connection
 		_, err = p.raw.Write(next())
 	}
-	if n := b.Stats().By[StreamUnexpected]; isTimeout(err) || (n != 1 && runtime.GOOS != "windows") {
+	if n := b.Stats().By[StreamUnexpected]; isTimeout(err) || n != 1 {
 		t.Errorf("got %v, and %d connections were closed for unread replies; want one", err, n)
 	}
 

@@ -208,7 +208,7 @@ func (l *eventLoop) Run(context.Context) error {
 const closingPause = 5 * time.Millisecond
 
 // write passes the waiting answers to gnet. That buffers without a limit, so a client that doesn't
-// take them is disconnected.
+// take them is disconnected. On Windows gnet doesn't buffer, and such a client blocks the loop.
 func (c *loopGuest) write() {
 	out, closing, ended := c.takeWaiting(c.spare)
 	if ended != nil {
