@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -74,6 +75,9 @@ func noNextLeader(t *testing.T, heal bool) {
 	c.Propose("x")
 	c.Agree(1)
 	leader := c.Leader()
+	// A follower can apply an entry before its acknowledgement has arrived. If the cut took that,
+	// the target would count as behind, and the transfer would never block proposals.
+	c.AwaitAcks(leader)
 	rest := c.Others(leader.NodeID())
 	c.Cables.Silent.Store(true) // a leader that is told gives the transfer up at once
 	c.Cables.Part([]codec.NodeID{leader.NodeID()}, rest)
@@ -86,7 +90,9 @@ func noNextLeader(t *testing.T, heal bool) {
 	defer cancel()
 	done := make(chan error, 1)
 	go func() { done <- leader.TransferLeadership(ctx, rest[0]) }()
+	testbed.Until(t, "the transfer to block proposals", func() bool { return leader.Metrics().Blocked })
 	testbed.Until(t, "the leader to step down", func() bool { return leader.Metrics().Role != consensus.Leader })
+	synctest.Wait() // an early answer would come from another goroutine
 	if len(fate) > 0 {
 		t.Error("the fate of the entry was told before anybody could know it")
 	}
