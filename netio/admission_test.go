@@ -29,7 +29,7 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 	if n := b.Stats().By[AcceptTooManyHandshakes]; n < 17 {
 		t.Errorf("%d connections were evicted, want 17 or more", n)
 	}
-	if n := log.count("cause=" + AcceptTooManyHandshakes.String()); n != 1 {
+	if n := log.await(t, "cause="+AcceptTooManyHandshakes.String()); n != 1 {
 		t.Errorf("%d lines, want 1", n)
 	}
 	if n := b.Stats().By[HandshakeTimedOut]; n != 0 {

@@ -145,6 +145,14 @@ func (l *logSink) count(text string) int {
 	return l.countLocked(text)
 }
 
+// await is count, once there is such a line. One goroutine can be about to write it while others
+// have skipped theirs as repetitions, and moved on.
+func (l *logSink) await(t testing.TB, text string) int {
+	t.Helper()
+	l.wait(t, "a line with "+text, func() bool { return l.countLocked(text) > 0 })
+	return l.count(text)
+}
+
 func (l *logSink) countLocked(text string) int {
 	n := 0
 	for line := range strings.Lines(l.buf.String()) {

@@ -63,7 +63,7 @@ func TestAcceptingSideRefuses(t *testing.T) {
 		}
 	}
 	for _, cause := range []Cause{RefusedWrongCluster, RefusedWrongNode, RefusedWrongIncarnation, HandshakeCorrupt} {
-		if n := log.count("cause=" + cause.String()); n != 1 {
+		if n := log.await(t, "cause="+cause.String()); n != 1 {
 			t.Errorf("%d lines about %v, want 1:\n%s", n, cause, log.buf.String())
 		}
 	}
@@ -183,7 +183,7 @@ func TestBadBytesEndTheConnection(t *testing.T) {
 		if n := b.Stats().By[cause]; n != 2 {
 			t.Errorf("%v counted %d times, want 2", cause, n)
 		}
-		if n := log.count("cause=" + cause.String()); n != 1 {
+		if n := log.await(t, "cause="+cause.String()); n != 1 {
 			t.Errorf("%d lines about %v, want 1", n, cause)
 		}
 	}
@@ -211,7 +211,7 @@ func TestBytesOnADialedConnectionEndIt(t *testing.T) {
 	connect(t, a, 2, address)
 	close(talk)
 	up.wait(t, "Down", func() bool { return len(up.downs) >= streams })
-	if n := a.Stats().By[StreamUnexpected]; int(n) < streams || log.count("only for sending to it") != 1 {
+	if n := a.Stats().By[StreamUnexpected]; int(n) < streams || log.await(t, "only for sending to it") != 1 {
 		t.Errorf("counted %d times, logged:\n%s", n, log.buf.String())
 	}
 }

@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -91,7 +92,7 @@ func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
 			t.Fatal(status)
 		}
 	}
-	if n := log.count("two processes use the same node ID"); n != 1 {
+	if n := log.await(t, "two processes use the same node ID"); n != 1 {
 		t.Errorf("%d lines, want 1:\n%s", n, log.buf.String())
 	}
 }
@@ -102,15 +103,24 @@ func TestNodeFoundAtHomeComesBeforeItsCopy(t *testing.T) {
 	t.Parallel()
 	a := start(t, testConfig(1), newSink())
 	b := start(t, testConfig(2), newSink())
+	var ofCopy []net.Conn
 	for stream := codec.LaneControl; stream < codec.LaneEnd; stream++ { // the copy was faster
 		hello := helloFrom(2, 1, stream)
 		hello.Address = "127.0.0.1:1"
-		if _, status := rawPeer(t, a.Addr(), hello); status != codec.HandshakeAccepted {
+		c, status := rawPeer(t, a.Addr(), hello)
+		if status != codec.HandshakeAccepted {
 			t.Fatal(status)
 		}
+		ofCopy = append(ofCopy, c)
 	}
+	// This comes first. If b only learned of a, it would redial whenever a does, and so replace
+	// connections of its own.
+	b.SetPeers([]codec.Node{{ID: 1, Address: a.Addr()}})
 	connect(t, a, 2, b.Addr())
-	connect(t, b, 1, a.Addr())
+	waitAllUp(t, b, 1)
+	for _, c := range ofCopy {
+		wantEnd(t, c)
+	}
 	if n := a.Stats().By[StreamReplaced]; int(n) != streams {
 		t.Errorf("%d connections replaced, want the copy's %d", n, streams)
 	}

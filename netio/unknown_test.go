@@ -97,7 +97,7 @@ func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 				}
 			}
 			until(t, "the others to be disconnected", func() bool { return int(b.Stats().ConnectionsIn) <= 4*streams+streams })
-			if n := log.count("cause=" + c.cause.String()); n != 1 {
+			if n := log.await(t, "cause="+c.cause.String()); n != 1 {
 				t.Errorf("%d lines about the limit, want 1", n)
 			}
 			until(t, "the disconnected peers to be forgotten", func() bool {

@@ -337,10 +337,11 @@ func TestUsage(t *testing.T) {
 	for i := range keep { // touch every page
 		keep[i] = byte(i)
 	}
-	for until := time.Now().Add(30 * time.Millisecond); time.Now().Before(until); {
-		keep[0]++
-	}
+	// The kernel reports CPU time in ticks, and a busy machine may take long to grant one.
 	after, err := ReadUsage()
+	for began := time.Now(); err == nil && after.CPU == before.CPU && time.Since(began) < 20*time.Second; {
+		after, err = ReadUsage()
+	}
 	if used := after.Sub(before); err != nil || used.Alloc < 8<<20 || used.CPU < 0.005 {
 		t.Errorf("used %+v, %v, want 8 MiB and some time", used, err)
 	}
