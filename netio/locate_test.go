@@ -2,8 +2,10 @@ package netio
 
 import (
 	"context"
+	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopback"
@@ -105,9 +107,47 @@ func TestPeerThatWasFoundKeepsItsConnections(t *testing.T) {
 	tr.SetPeers([]codec.Node{{ID: 2, Address: "127.0.0.1:1"}})
 	waitAllUp(t, tr, 2)
 	found := (*tr.peers.Load())[2]
-	until(t, "the address that the peer announces", func() bool { return found.where.reached() == b.Addr() })
+	until(t, "the address that the peer announces", func() bool { return found.reached() == b.Addr() })
 	tr.SetPeers([]codec.Node{{ID: 2, Address: b.Addr()}})
 	if (*tr.peers.Load())[2] != found {
 		t.Error("the peer was connected again")
 	}
+}
+
+// slowToClose is a connection whose Close waits for a signal.
+type slowToClose struct {
+	net.Conn
+	proceed <-chan struct{}
+}
+
+func (c slowToClose) Close() error {
+	<-c.proceed
+	return c.Conn.Close()
+}
+
+// TestLateEndOfAReplacedStream: SetPeers changes a peer's address, and the old streams end only
+// after the new ones have connected. The node must still know which process it has reached.
+func TestLateEndOfAReplacedStream(t *testing.T) {
+	onPipes(t, func(t *testing.T) {
+		l, proceed := newPipeListener(), make(chan struct{})
+		start(t, pipeConfig(2, l, noRoute), newSink())
+		dial := func(ctx context.Context, address string) (net.Conn, error) {
+			c, err := dialPipe(l, new(atomic.Bool))(ctx, address)
+			if err == nil && address == "old:1" {
+				c = slowToClose{c, proceed}
+			}
+			return c, err
+		}
+		a := start(t, pipeConfig(1, newPipeListener(), dial), newSink())
+		connect(t, a, 2, "old:1")
+		connect(t, a, 2, "new:1")
+		close(proceed)
+		synctest.Wait()
+
+		found := a.peer(2)
+		a.SetPeers([]codec.Node{{ID: 2, Address: l.Addr().String()}})
+		if a.peer(2) != found {
+			t.Error("the peer was connected again, at the address that it had announced")
+		}
+	})
 }
