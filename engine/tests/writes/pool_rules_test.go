@@ -132,7 +132,9 @@ func TestPoolCloseCanBeRepeatedAfterAFailure(t *testing.T) {
 	withPool(t, func(t *testing.T, p pooled) {
 		p.do("opens", time.Minute, engine.FateDone)
 		p.isolateFollower()
-		soon, cancel := context.WithTimeout(t.Context(), 10*poolRoundTrip)
+		// The deadline falls between two attempts. One that began at the deadline could get through
+		// the healed cables, and add a second entry that closes the session.
+		soon, cancel := context.WithTimeout(t.Context(), 9*poolRoundTrip)
 		defer cancel()
 		if err := p.pool.Close(soon); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Close without a quorum: got %v, want a missed deadline", err)
