@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"syscall"
-
-	"github.com/millrace/millrace/codec"
 )
 
 // source is where an address of a peer comes from. A stream tries the sources in this order.
@@ -38,9 +36,12 @@ const (
 // its new address only when the caches of DNS have expired. Each attempt to connect therefore tries
 // all, in the order of [stream.each], until the peer proves in its handshake that it is there.
 type addresses struct {
-	known   [sourceEnd]atomic.Pointer[string]
-	outage  outage
-	unnamed atomic.Bool // SetPeers doesn't name it; see learned.go
+	known [sourceEnd]atomic.Pointer[string]
+	// connected is the address that the peer announced on the current control connection, nil
+	// without one.
+	connected atomic.Pointer[string]
+	outage    outage
+	unnamed   atomic.Bool // SetPeers doesn't name it; see learned.go
 	// confirms is set while the peer is known to send receipts; see silence.go.
 	confirms atomic.Bool
 	// heartbeat says whether a peer that sends no receipts owes a reply; see silence_older.go.
@@ -89,8 +90,8 @@ func (w *addresses) heard(announced, remote string) {
 }
 
 // reached returns the address announced by the process that this node is connected to, or "".
-func (p *peer) reached() string {
-	if connected := p.streams[codec.LaneControl].connected.Load(); connected != nil {
+func (w *addresses) reached() string {
+	if connected := w.connected.Load(); connected != nil {
 		return *connected
 	}
 	return ""

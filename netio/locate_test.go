@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/loopback"
@@ -107,7 +108,7 @@ func TestPeerThatWasFoundKeepsItsConnections(t *testing.T) {
 	tr.SetPeers([]codec.Node{{ID: 2, Address: "127.0.0.1:1"}})
 	waitAllUp(t, tr, 2)
 	found := (*tr.peers.Load())[2]
-	until(t, "the address that the peer announces", func() bool { return found.reached() == b.Addr() })
+	until(t, "the address that the peer announces", func() bool { return found.where.reached() == b.Addr() })
 	tr.SetPeers([]codec.Node{{ID: 2, Address: b.Addr()}})
 	if (*tr.peers.Load())[2] != found {
 		t.Error("the peer was connected again")
@@ -125,29 +126,56 @@ func (c slowToClose) Close() error {
 	return c.Conn.Close()
 }
 
-// TestLateEndOfAReplacedStream: SetPeers changes a peer's address, and the old streams end only
-// after the new ones have connected. The node must still know which process it has reached.
-func TestLateEndOfAReplacedStream(t *testing.T) {
-	onPipes(t, func(t *testing.T) {
-		l, proceed := newPipeListener(), make(chan struct{})
-		start(t, pipeConfig(2, l, noRoute), newSink())
-		dial := func(ctx context.Context, address string) (net.Conn, error) {
-			c, err := dialPipe(l, new(atomic.Bool))(ctx, address)
-			if err == nil && address == "old:1" {
-				c = slowToClose{c, proceed}
-			}
-			return c, err
-		}
-		a := start(t, pipeConfig(1, newPipeListener(), dial), newSink())
-		connect(t, a, 2, "old:1")
-		connect(t, a, 2, "new:1")
-		close(proceed)
-		synctest.Wait()
+// slowToGreet is a connection that waits for a signal at the end of its handshake, when the
+// deadline is cleared.
+type slowToGreet struct {
+	net.Conn
+	proceed <-chan struct{}
+}
 
-		found := a.peer(2)
-		a.SetPeers([]codec.Node{{ID: 2, Address: l.Addr().String()}})
-		if a.peer(2) != found {
-			t.Error("the peer was connected again, at the address that it had announced")
-		}
-	})
+func (c slowToGreet) SetDeadline(at time.Time) error {
+	err := c.Conn.SetDeadline(at)
+	if at.IsZero() {
+		<-c.proceed
+	}
+	return err
+}
+
+// TestReplacedStreamThatIsLate: SetPeers changes a peer's address, and the old streams end, or
+// finish their handshakes, after the new ones have connected. The node must still know which
+// process it has reached.
+func TestReplacedStreamThatIsLate(t *testing.T) {
+	for late, slow := range map[string]func(net.Conn, <-chan struct{}) net.Conn{
+		"end":       func(c net.Conn, proceed <-chan struct{}) net.Conn { return slowToClose{c, proceed} },
+		"handshake": func(c net.Conn, proceed <-chan struct{}) net.Conn { return slowToGreet{c, proceed} },
+	} {
+		t.Run(late, func(t *testing.T) {
+			onPipes(t, func(t *testing.T) {
+				here, there, proceed := newPipeListener(), newPipeListener(), make(chan struct{})
+				var moved atomic.Bool
+				dial := func(ctx context.Context, address string) (net.Conn, error) {
+					c, err := dialPipe(there, new(atomic.Bool))(ctx, address)
+					if err == nil && !moved.Load() {
+						c = slow(c, proceed)
+					}
+					return c, err
+				}
+				a := start(t, pipeConfig(1, here, dial), newSink())
+				b := start(t, pipeConfig(2, there, dialPipe(here, new(atomic.Bool))), newSink())
+				connect(t, b, 1, "a:1") // a learns of b, and dials it
+				synctest.Wait()
+				moved.Store(true)
+				connect(t, a, 2, "b:1")
+				synctest.Wait()
+				close(proceed)
+				time.Sleep(time.Second) // for a stream to redial, if an old one has displaced it
+
+				found := a.peer(2)
+				a.SetPeers([]codec.Node{{ID: 2, Address: there.Addr().String()}})
+				if a.peer(2) != found {
+					t.Error("the peer was connected again, at the address that it had announced")
+				}
+			})
+		})
+	}
 }
