@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"syscall"
 )
@@ -40,8 +41,11 @@ type addresses struct {
 	// connected is the address that the peer announced on the current control connection, nil
 	// without one.
 	connected atomic.Pointer[string]
-	outage    outage
-	unnamed   atomic.Bool // SetPeers doesn't name it; see learned.go
+	// noting makes the check and the store in [stream.noteReached] one step. The transport's lock
+	// would do too, but a log handler can hold that one up, and with it a healthy stream.
+	noting  sync.Mutex
+	outage  outage
+	unnamed atomic.Bool // SetPeers doesn't name it; see learned.go
 	// confirms is set while the peer is known to send receipts; see silence.go.
 	confirms atomic.Bool
 	// heartbeat says whether a peer that sends no receipts owes a reply; see silence_older.go.
