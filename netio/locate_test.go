@@ -168,7 +168,7 @@ func TestReplacedStreamThatIsLate(t *testing.T) {
 				connect(t, a, 2, "b:1")
 				synctest.Wait()
 				close(proceed)
-				time.Sleep(time.Second) // for a stream to redial, if an old one has displaced it
+				synctest.Wait()
 
 				found := a.peer(2)
 				a.SetPeers([]codec.Node{{ID: 2, Address: there.Addr().String()}})
