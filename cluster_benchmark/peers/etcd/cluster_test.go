@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -123,7 +124,9 @@ func TestLeaderFails(t *testing.T) {
 
 // TestWALFails checks that a write is not acknowledged if its sync fails, and that Close returns
 // the cause.
-func TestWALFails(t *testing.T) {
+func TestWALFails(t *testing.T) { synctest.Test(t, testWALFails) }
+
+func testWALFails(t *testing.T) {
 	opened, err := open(t.Context(), setting.Scenario{Nodes: 1, Clients: 1, Store: setting.StoreWAL, Net: setting.NetInproc}, target.Site{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
@@ -133,11 +136,12 @@ func TestWALFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Once a write is answered, everything before it is saved, so the next write is the first to
-	// find the file closed.
 	if _, err := p.Propose(t.Context(), []byte("answered")); err != nil {
 		t.Fatal(err)
 	}
+	// The commit index may be saved after the answer. The next write must be the first to find the
+	// file closed.
+	synctest.Wait()
 	if err := c.Nodes[0].log.wal.Close(); err != nil {
 		t.Fatal(err)
 	}
