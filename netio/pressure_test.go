@@ -31,12 +31,11 @@ func testPeerThatStopsReading(t *testing.T, stream codec.Lane, packet func(n, si
 	goOn := make(chan struct{})
 	release := sync.OnceFunc(func() { close(goOn) })
 	defer release()
-	got := newSink()
+	got := newSink() // of both nodes, so that each packet extends the wait for Down
 	address := fakePeer(t, accepts(2), func(c net.Conn) { serveLane(c, got, stream, goOn) })
-	up := newSink()
 	cfg := testConfig(1)
 	cfg.LaneBytesMax, cfg.MessageBytesMax = laneMax, 1<<20
-	a := start(t, cfg, up)
+	a := start(t, cfg, got)
 	connect(t, a, 2, address)
 
 	l := a.peer(2).streams[stream]
@@ -70,14 +69,14 @@ func testPeerThatStopsReading(t *testing.T, stream codec.Lane, packet func(n, si
 		t.Errorf("connected %v, %d bytes unsent", l.conn != nil, buffered)
 	}
 	l.mu.Unlock()
-	up.mu.Lock()
-	if len(up.downs) != 0 {
-		t.Errorf("Down called %v while the stream has no room", up.downs)
+	got.mu.Lock()
+	if len(got.downs) != 0 {
+		t.Errorf("Down called %v while the stream has no room", got.downs)
 	}
-	up.mu.Unlock()
+	got.mu.Unlock()
 
 	release()
-	up.wait(t, "Down", func() bool { return len(up.downs) == 1 })
+	got.wait(t, "Down", func() bool { return len(got.downs) == 1 })
 	waitUp(t, a, 2, stream)
 	a.Send(stream, []codec.Packet{packet(999999, 10)})
 	got.wait(t, "all packets", func() bool { return len(got.packets) == 200+kept+1 })

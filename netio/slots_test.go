@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"crypto/tls"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -77,24 +78,25 @@ func TestHalfOpenConnectionLocksNobodyOut(t *testing.T) {
 // TestProcessesThatTakeTurnsAreReported: two processes with the same address, for example behind
 // NAT, can't be told apart. But a single process doesn't keep replacing its own open connection.
 func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
-	t.Parallel()
-	log := newLogSink()
-	cfg := testConfig(1)
-	cfg.Logger = log.logger()
-	a := start(t, cfg, newSink())
-	hello := helloFrom(2, 1, codec.LaneControl)
-	hello.Address = "127.0.0.1:1"
-	for n := range 3 * replacementsMax {
-		if log.count("two processes use the same node ID") > 0 && n < replacementsMax {
-			t.Fatalf("reported after %d connections", n)
+	onPipes(t, func(t *testing.T) { // only connections within workingTime of each other count
+		l, log := listenForCopies(t)
+		hello := helloFrom(1, 2, codec.LaneControl)
+		hello.Address = "127.0.0.1:1"
+		for replaced := range 3 * replacementsMax {
+			c := l.dial(t)
+			if secured {
+				c = tls.Client(c, tlsAs(1))
+			}
+			if _, status := rawPeerOn(t, c, hello); status != codec.HandshakeAccepted {
+				t.Fatal(status)
+			}
+			synctest.Wait()
+			want := min(replaced/replacementsMax, 1)
+			if n := log.count("two processes use the same node ID"); n != want {
+				t.Fatalf("%d lines after %d replacements, want %d", n, replaced, want)
+			}
 		}
-		if _, status := rawPeer(t, a.Addr(), hello); status != codec.HandshakeAccepted {
-			t.Fatal(status)
-		}
-	}
-	if n := log.await(t, "two processes use the same node ID"); n != 1 {
-		t.Errorf("%d lines, want 1:\n%s", n, log.buf.String())
-	}
+	})
 }
 
 // TestNodeFoundAtHomeComesBeforeItsCopy: if both processes are new to a node, it prefers the one

@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"slices"
@@ -239,9 +240,9 @@ func TestPanicInDeliverIsContained(t *testing.T) {
 	}
 }
 
-// TestCloseWhileBusy: Down may be called while the transport closes, but not after.
+// TestCloseWhileBusy: Down may be called while the transport closes, but not after. The test isn't
+// parallel, since its senders occupy the processors.
 func TestCloseWhileBusy(t *testing.T) {
-	t.Parallel()
 	for range 5 {
 		var closed [2]bool
 		var mu sync.Mutex
@@ -265,26 +266,29 @@ func TestCloseWhileBusy(t *testing.T) {
 		nodes := []*TCP{start(t, testConfig(1), sinks[0]), start(t, testConfig(2), sinks[1])}
 		connect(t, nodes[0], 2, nodes[1].Addr())
 		connect(t, nodes[1], 1, nodes[0].Addr())
-		stop := make(chan struct{})
+		closing := make(chan struct{})
+		sending, stop := context.WithCancel(t.Context())
 		var senders sync.WaitGroup
 		for i, n := range nodes {
 			other := codec.NodeID(2 - i)
 			packets := []codec.Packet{appendOf(t, other, 1, 100), appendOf(t, other, 2, 10000), heartbeat(9, 1)}
-			senders.Add(1)
-			go func() {
-				defer senders.Done()
-				for {
-					select {
-					case <-stop:
-						return
-					default:
+			senders.Go(func() {
+				for sending.Err() == nil {
+					for range 100 {
 						n.Send(codec.LaneAppend, packets)
+					}
+					// Pause until Close is near. Go rarely polls the network while no processor is
+					// idle, so on a slow machine hardly anything would arrive.
+					select {
+					case <-closing:
 						runtime.Gosched()
+					case <-time.After(time.Millisecond):
 					}
 				}
-			}()
+			})
 		}
 		until(t, "traffic", func() bool { return nodes[1].Stats().MessagesIn > 100 && nodes[0].Stats().MessagesIn > 100 })
+		close(closing)
 		var closers sync.WaitGroup
 		for i, n := range nodes {
 			closers.Add(1)
@@ -299,7 +303,7 @@ func TestCloseWhileBusy(t *testing.T) {
 			}()
 		}
 		closers.Wait()
-		close(stop)
+		stop()
 		senders.Wait()
 	}
 }

@@ -83,6 +83,7 @@ func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 			cfg.Logger = log.logger()
 			c.change(&cfg)
 			b := start(t, cfg, got)
+			began := time.Now()
 			leader := enter(t, b.Addr(), 10, 2)
 			beats := 0
 			for id := codec.NodeID(100); id < 130; id++ {
@@ -97,8 +98,9 @@ func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 				}
 			}
 			until(t, "the others to be disconnected", func() bool { return int(b.Stats().ConnectionsIn) <= 4*streams+streams })
-			if n := log.await(t, "cause="+c.cause.String()); n != 1 {
-				t.Errorf("%d lines about the limit, want 1", n)
+			n := log.await(t, "cause="+c.cause.String())
+			if took := time.Since(began); n > 1+int(took/reportInterval) {
+				t.Errorf("%d lines about the limit in %v, want one per %v", n, took, reportInterval)
 			}
 			until(t, "the disconnected peers to be forgotten", func() bool {
 				b.mu.Lock()

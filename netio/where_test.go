@@ -73,11 +73,16 @@ func TestNodeThatListensEverywhere(t *testing.T) {
 	if by := a.connectedBy(); len(by) != 1 || by[0] != netip.MustParseAddr("127.0.0.1") {
 		t.Errorf("its connections have the local addresses %v", by)
 	}
-	want := a.PeerAddr()
+	var want, reached string
+	until(t, "the machine's networks to stay the same", func() bool { // containers add and remove some
+		want = a.PeerAddr()
+		reached, _ = a.Where(codec.Node{ID: 1, Address: a.Addr()}, "")
+		return a.PeerAddr() == want
+	})
 	if strings.HasPrefix(want, "[::]") {
 		want = "" // this machine has several networks, or none
 	}
-	if reached, _ := a.Where(codec.Node{ID: 1, Address: a.Addr()}, ""); reached != want {
+	if reached != want {
 		t.Errorf("with %q in the membership it is reached at %q, want %q", a.Addr(), reached, want)
 	}
 }
