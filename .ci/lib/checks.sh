@@ -97,7 +97,7 @@ wine_ready() {
 wine_tests() {
     wine_ready "tests under Wine" || return 0
     # Damage to real files is slow under Wine. The same tests on simulated disks run.
-    launcher=.ci/in-wine summarized -short -timeout 5m -skip 'Damage/^(tidwall-auto|direct-buffered)$' \
+    launcher=.ci/in-wine summarized -short -timeout 15m -skip 'Damage/^(tidwall-auto|direct-buffered)$' \
         ./wal/... ./netio ./internal/errno ./engine/tests/portable ./cluster_benchmark/cleanup
     ensure strace strace || left_out "the flushes of directories under Wine (no strace)"
     .ci/in-wine env GOOS=linux MILLRACE_WINE="$wine" go test -vet=off -timeout 5m -run Wine ./engine/tests/portable

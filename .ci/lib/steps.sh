@@ -81,26 +81,29 @@ summarized() {
     return "$code"
 }
 
-# run_plan WORKERS runs the checks in $work/plan, so many at a time. After a failure no further one
-# starts, unless $everything is set: a run of hours should report all that is wrong.
+# run_plan WORKERS runs the checks in $work/plan, so many at a time, and then those that must run alone.
+# After a failure no further one starts, unless $everything is set: a run of hours should report all
+# that is wrong.
 run_plan() {
     local worker workers=()
     for ((worker = 0; worker < $1; worker++)); do
-        take_checks &
+        take_checks "" &
         workers+=($!)
     done
     wait "${workers[@]}"
+    take_checks alone
     if [ -s "$work/failed" ]; then
         current=$(paste -sd , "$work/failed")
         exit 1
     fi
 }
 
-# take_checks runs each check that no other worker has taken.
+# take_checks MARK runs each check with that mark that no other worker has taken.
 take_checks() {
-    local number=0 name command
-    while IFS=$'\t' read -r name command && [[ ${everything:-} || ! -e $work/failed ]]; do
+    local number=0 name command mark
+    while IFS=$'\t' read -r name command mark && [[ ${everything:-} || ! -e $work/failed ]]; do
         number=$((number + 1))
+        [ "$mark" = "$1" ] || continue
         mkdir "$work/check.$number" 2>/dev/null || continue
         run_check "$name" "$command" "$work/check.$number"
     done <"$work/plan"

@@ -18,6 +18,8 @@ type check struct {
 	// watched matches the files whose change starts the check. Without it and without always, only
 	// bash .ci/run all runs the check.
 	watched watch
+	// alone is set if the check starts so many processes that it would starve another one.
+	alone bool
 }
 
 func (c check) runsFor(changed changes) bool {
@@ -66,7 +68,7 @@ func suiteChecks() []check {
 		{name: "Rust", command: "rust", watched: below(rustSources...)},
 		{name: "browser", command: "browser", watched: below(reportSources...)},
 		{name: "suite builds", command: "suite_builds", watched: below(buildSources...)},
-		{name: "all libraries on hosts", command: "libraries_on_hosts"},
+		{name: "all libraries on hosts", command: "libraries_on_hosts", alone: true},
 	}
 }
 
@@ -186,6 +188,7 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 			root.watched = anyOf(root.watched, below(diskSources...))
 		case folder == "cluster_benchmark":
 			root.watched = anyOf(root.watched, below(hostSources...))
+			root.alone = true
 		case strings.HasPrefix(folder, "engine/tests/"):
 			// These test the packages that start and close nodes, whose own tests hardly do.
 			root.watched = anyOf(root.watched, filesOf("engine"), below("engine/internal/{host,node,storage}/"))

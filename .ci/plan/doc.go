@@ -2,9 +2,10 @@
 //
 //	go run ./.ci/plan [-base COMMIT] [-all]
 //
-// It prints a line for each check, with its name and its command, separated by a tab. A few checks
-// always run, others when a file that they watch has changed, and the rest only with -all. Nothing
-// else decides, so a slow machine runs the same checks as a fast one.
+// It prints a line for each check, with tabs between its name, its command, and the word "alone" if
+// no other check may run beside it. A few checks always run, others when a file that they watch has
+// changed, and the rest only with -all. Nothing else decides, so a slow machine runs the same
+// checks as a fast one.
 //
 // # What has changed
 //

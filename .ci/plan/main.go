@@ -40,9 +40,14 @@ func run(repo repository, o options, out, log io.Writer) error {
 		return err
 	}
 	for _, c := range t.checks() {
-		if o.all || c.runsFor(changed) {
-			fmt.Fprintf(out, "%s\t%s\n", c.name, c.command)
+		if !o.all && !c.runsFor(changed) {
+			continue
 		}
+		fields := []string{c.name, c.command}
+		if c.alone {
+			fields = append(fields, "alone")
+		}
+		fmt.Fprintln(out, strings.Join(fields, "\t"))
 	}
 	return nil
 }

@@ -126,6 +126,7 @@ func TestWidestPlans(t *testing.T) {
 		"fuzz codec FuzzFrame":          0,
 		"long wal":                      0,
 		"many_histories":                0,
+		"libraries_on_hosts\talone":     0,
 	} {
 		field := "\t" + command + "\n"
 		if got := strings.Count(shallow, field); got != wantInShallow {

@@ -20,6 +20,15 @@ func TestSteps(t *testing.T) {
 			note + `SECONDS=86400; run_plan 2; notes`, 0,
 			"1 2 3 4\n==> passed after Ns: no tests run",
 		},
+		"a check that runs alone waits for the others": {
+			`printf 'a\tnote 1\talone\nb\tnote 2\nc\tnote 3\n' >"$work/plan"; ` +
+				note + `run_plan 2; notes; tail -n 1 "$work/notes"`, 0,
+			"1 2 3\n1\n==> passed after Ns: no tests run",
+		},
+		"failure of a check that runs alone": {
+			`printf 'a\tfalse\talone\nb\ttrue\n' >"$work/plan"; run_plan 2`, 1,
+			"FAILED after Ns in step 'a' (exit code 1): no tests run",
+		},
 		"failure in the middle of a check": {
 			`note() { echo "output $1"; [ "$1" != 2 ]; echo "went on"; }; run_plan 1`, 1,
 			"second: FAILED\noutput 2\n==> FAILED after Ns in step 'second' (exit code 1): no tests run",
