@@ -64,18 +64,18 @@ func (r *rejecting) Apply(entries []engine.Entry, results []engine.Result) error
 	return r.Machine.Apply(entries, results)
 }
 
-// workForThreeSeconds is the cost of a slow Snapshot or Sync: that of three entries at a capacity
-// of one.
-func workForThreeSeconds() {
+// workForSixSeconds is the cost of a slow Snapshot or Sync: that of six entries at a capacity of
+// one.
+func workForSixSeconds() {
 	m := safety.NewMachine(0, 0)
 	m.Throttle(1)
-	_ = m.Apply(make([]engine.Entry, 3), nil) // it never fails
+	_ = m.Apply(make([]engine.Entry, 6), nil) // it never fails
 }
 
 type slowSnapshot struct{ *rejecting }
 
 func (s slowSnapshot) Snapshot() (pipeline.SnapshotSource, error) {
-	workForThreeSeconds()
+	workForSixSeconds()
 	return s.rejecting.Snapshot()
 }
 
@@ -84,7 +84,7 @@ type slowSync struct{ *rejecting }
 func (slowSync) Applied() (codec.LogID, error) { return codec.LogID{}, nil }
 
 func (s slowSync) Sync() (codec.LogID, error) {
-	workForThreeSeconds()
+	workForSixSeconds()
 	return s.last, nil
 }
 
@@ -96,7 +96,9 @@ type planting struct{ plant, flags string }
 func TestPlantedLimitIsNamed(t *testing.T) {
 	testenv.OnlyFull(t, "runs the suite end to end")
 	t.Parallel()
-	const large = "--clients 16 --duration 3s"
+	// The first snapshot is due after 32 MiB. A busy machine needs over two seconds for those, and
+	// the stall must still take a third of the run.
+	const large = "--clients 16 --duration 6s"
 	for _, c := range []struct {
 		planted, relieved planting // the latter's flags override the former's
 		want              result.Limit
@@ -108,8 +110,8 @@ func TestPlantedLimitIsNamed(t *testing.T) {
 		{planting{"follower", "--sync-time 100ms --duration 1500ms"}, planting{"follower", "--sync-time 25ms --duration 500ms"}, result.LimitDisk},
 		{planting{"none", "--clients 1 --delay 20ms"}, planting{"none", "--clients 16"}, result.LimitInFlight},
 		{planting{"none", "--delay 200ms"}, planting{"none", "--clients 256"}, result.LimitInFlight},
-		{planting{"large-snapshot", large}, planting{"large", ""}, result.LimitSnapshot},
-		{planting{"large-sync", large}, planting{"large", ""}, result.LimitSync},
+		{planting{"large-snapshot", large}, planting{"large", "--duration 3s"}, result.LimitSnapshot},
+		{planting{"large-sync", large}, planting{"large", "--duration 3s"}, result.LimitSync},
 	} {
 		for _, flags := range []string{c.planted.flags, c.planted.flags + " --processes"} {
 			t.Run(c.planted.plant+" "+flags, func(t *testing.T) {
