@@ -273,7 +273,7 @@ func TestLoopBoundsRepliesToAPeerThatNeverReads(t *testing.T) {
 		if sent > 1<<20 {
 			t.Fatalf("the node still reads after %d key updates", sent)
 		}
-		_ = p.raw.SetDeadline(time.Now().Add(waitTimeout)) // Write returns the error of a closed connection
+		renewDeadline(p.raw)
 		_, err = p.raw.Write(next())
 	}
 	if n := b.Stats().By[StreamUnexpected]; isTimeout(err) || n != 1 {

@@ -360,11 +360,15 @@ func rawPeerOn(t testing.TB, c net.Conn, h codec.Handshake) (net.Conn, codec.Han
 	return c, answer.Status
 }
 
-// write also gives the connection a new deadline: a test with many of them may take long on a slow
-// machine.
+// renewDeadline comes before each step that waits: on a slow machine, a test with many connections
+// may leave one alone for longer than waitTimeout.
+func renewDeadline(c net.Conn) {
+	_ = c.SetDeadline(time.Now().Add(waitTimeout)) // the step gets the error of a closed connection
+}
+
 func write(t testing.TB, c net.Conn, b []byte) {
 	t.Helper()
-	_ = c.SetDeadline(time.Now().Add(waitTimeout)) // Write returns the error of a closed connection
+	renewDeadline(c)
 	if _, err := c.Write(b); err != nil {
 		t.Fatal(err)
 	}
@@ -373,6 +377,7 @@ func write(t testing.TB, c net.Conn, b []byte) {
 // wantEnd fails the test unless the other side closes the connection without sending more.
 func wantEnd(t testing.TB, c net.Conn) {
 	t.Helper()
+	renewDeadline(c)
 	n, err := c.Read(make([]byte, 1))
 	var timeout net.Error
 	if n != 0 || err == nil || (asTimeout(err, &timeout) && timeout.Timeout()) {
