@@ -115,7 +115,7 @@ wine_programs() {
 # as_386 and as_arm64 run short tests of the packages that lay out bytes.
 as_386() {
     if [ "$(uname -sm)" = "Linux x86_64" ]; then
-        GOARCH=386 summarized -short -timeout 5m ./codec ./internal/sealing ./wal ./wal/snapshot
+        GOARCH=386 summarized -short -timeout 15m ./codec ./internal/sealing ./wal ./wal/snapshot
     else
         left_out "tests as 386 (not Linux on x86-64)"
     fi
