@@ -152,6 +152,20 @@ func measurePlanted(t *testing.T, plant, flags string) result.Result {
 			t.Skip(err)
 		}
 	}
+	// On a busy machine, no write may get through between the two readings of the nodes. Such a run
+	// has no evidence of any limit.
+	for range idleMax {
+		if r := runPlanted(t, plant, flags); r.Stages["quorum"].Mean > 0 {
+			return r
+		}
+		t.Log("no stages were recorded; measuring again")
+	}
+	t.Fatalf("none of %d runs has stages", idleMax)
+	return result.Result{}
+}
+
+func runPlanted(t *testing.T, plant, flags string) result.Result {
+	t.Helper()
 	var out string
 	code, stdout, stderr := measured(func() (int, string, string) {
 		out = t.TempDir()

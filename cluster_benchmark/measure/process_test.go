@@ -113,6 +113,9 @@ const idleMax = 20
 func TestMeasure(t *testing.T) {
 	t.Parallel()
 	var said []string
+	told := func(text string) bool {
+		return slices.ContainsFunc(said, func(line string) bool { return strings.Contains(line, text) })
+	}
 	var one *result.Result
 	for range idleMax {
 		said = nil
@@ -123,7 +126,8 @@ func TestMeasure(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if one.Ops > 0 && one.Counted > one.Duration/2 {
+		// The live line is first drawn halfway through, so a pause from then on leaves none.
+		if one.Ops > 0 && one.Counted > one.Duration/2 && told("measure") {
 			break
 		}
 	}
@@ -139,7 +143,7 @@ func TestMeasure(t *testing.T) {
 		t.Errorf("histogram is %+v, series %+v", one.Histogram, one.Series)
 	}
 	for _, want := range []string{"fake  4 clients  round 2  starting", "measure", "put/s", "checking"} {
-		if !slices.ContainsFunc(said, func(line string) bool { return strings.Contains(line, want) }) {
+		if !told(want) {
 			t.Errorf("no %q in progress %q", want, said)
 		}
 	}
