@@ -336,7 +336,11 @@ func rawDial(t testing.TB, address string) net.Conn {
 
 func rawDialAs(t testing.TB, address string, id codec.NodeID) net.Conn {
 	t.Helper()
-	c := rawTCP(t, address)
+	return clientAs(rawTCP(t, address), id)
+}
+
+// clientAs adds TLS with a node's certificate, if the tests use that.
+func clientAs(c net.Conn, id codec.NodeID) net.Conn {
 	if secured {
 		return tls.Client(c, tlsAs(id))
 	}

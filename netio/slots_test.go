@@ -1,7 +1,6 @@
 package netio
 
 import (
-	"crypto/tls"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -83,10 +82,7 @@ func TestProcessesThatTakeTurnsAreReported(t *testing.T) {
 		hello := helloFrom(1, 2, codec.LaneControl)
 		hello.Address = "127.0.0.1:1"
 		for replaced := range 3 * replacementsMax {
-			c := l.dial(t)
-			if secured {
-				c = tls.Client(c, tlsAs(1))
-			}
+			c := clientAs(l.dial(t), hello.From)
 			if _, status := rawPeerOn(t, c, hello); status != codec.HandshakeAccepted {
 				t.Fatal(status)
 			}
