@@ -21,6 +21,10 @@ import (
 
 var long = flag.Bool("chaos.long", false, "look for every planted fault under all kinds of faults, which takes minutes")
 
+// calm lets every kind of call be answered in a run with a single fault. Without it, the clients
+// stop as soon as writes resume, while a reader may still wait for its last call to time out.
+const calm = 2 * readTimeout
+
 func run(t *testing.T, o Options) (*Outcome, error) {
 	t.Helper()
 	// Every second node writes past the page cache, and the planted faults need syncs that take
@@ -36,7 +40,7 @@ func run(t *testing.T, o Options) (*Outcome, error) {
 // keepsItsPromises runs a cluster under each fault that was asked for, however short the time.
 func keepsItsPromises(t *testing.T, plain bool, net string, faults ...string) {
 	t.Helper()
-	out, err := run(t, Options{Nodes: 3, Duration: time.Second, Seed: 1, Faults: faults, Plain: plain, Net: net})
+	out, err := run(t, Options{Nodes: 3, Duration: time.Second, Calm: calm, Seed: 1, Faults: faults, Plain: plain, Net: net})
 	if err != nil {
 		t.Error(err)
 	}
@@ -51,7 +55,7 @@ func keepsItsPromises(t *testing.T, plain bool, net string, faults ...string) {
 // The even seed turns on the drifting clock, which must not block the count.
 func TestSyncsAreCounted(t *testing.T) {
 	t.Parallel()
-	out, err := run(t, Options{Nodes: 3, Duration: time.Second, Seed: 2, Faults: []string{"kill-leader"}, Plain: true, WALWrites: "no-io-uring"})
+	out, err := run(t, Options{Nodes: 3, Duration: time.Second, Calm: calm, Seed: 2, Faults: []string{"kill-leader"}, Plain: true, WALWrites: "no-io-uring"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +77,7 @@ func TestSeveralGroups(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	faults := testenv.Pick([]string{"exchange"}, []string{"kill-leader", "exchange"})
-	out, err := run(t, Options{Nodes: 3, Groups: 5, Duration: time.Second, Seed: 1, Faults: faults, Plain: true})
+	out, err := run(t, Options{Nodes: 3, Groups: 5, Duration: time.Second, Calm: calm, Seed: 1, Faults: faults, Plain: true})
 	if err != nil {
 		t.Error(err)
 	}
@@ -295,7 +299,7 @@ func TestLoopsTLSTidwallAndCompression(t *testing.T) {
 	testenv.OnlyFull(t, "puts load on a process per node")
 	t.Parallel()
 	out, err := run(t, Options{
-		Nodes: 3, Duration: time.Second, Seed: 1, Faults: []string{"kill-leader"}, Plain: true,
+		Nodes: 3, Duration: time.Second, Calm: calm, Seed: 1, Faults: []string{"kill-leader"}, Plain: true,
 		Net: "gnet-tls", WALBackend: "tidwall", Compression: codec.CompressionS2,
 	})
 	if err != nil {
