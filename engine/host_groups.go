@@ -103,9 +103,9 @@ func (h *Host) Remove(ctx context.Context, group GroupID) error {
 // If a group has permanently lost its quorum, while other groups on the same hosts keep running,
 // first recover its state into a new group:
 //
-//  1. Call [Raft.Export] on a remaining host. That leaves out entries that the host does not know
-//     to be committed. To keep them, stop the host, copy its directory, call [RecoverHost] with the
-//     copy, this group and the name of a temporary cluster, and export from there.
+//  1. Call [Raft.ExportStale] on a remaining host. That leaves out entries that the host does not
+//     know to be committed. To keep them, stop the host, copy its directory, call [RecoverHost]
+//     with the copy, this group and the name of a temporary cluster, and export from there.
 //  2. Open a group with a new ID on all hosts, and call [Raft.Initialize].
 //  3. Call [Raft.Restore] on its leader, with [OpenExport].
 //  4. Abandon the old group on each host that still has it.
