@@ -19,15 +19,25 @@
 //
 // # Access
 //
-// With certificates, only clients and nodes of the cluster are admitted. [TLS] derives the
-// configuration of the program's HTTP server from the node's:
+// Without a credential, the handler answers only requests for the status. All others get 401, from
+// loopback too, since a proxy makes every client look local. There are three ways in.
+//
+// A bearer token: give the nodes and the command the same secret, of at least 16 bytes, in the
+// environment variable MILLRACE_TOKEN, or set [Config].Token. Plain HTTP shows the token to anyone
+// who can read the traffic.
+//
+//	export MILLRACE_TOKEN=$(openssl rand -hex 16)
+//
+// A certificate of a client or node of the cluster, which the handler verifies by the node's
+// [engine.Config].TLS. [TLS] derives the configuration of the program's HTTP server from that:
 //
 //	web := &http.Server{Handler: mux}
 //	web.TLSConfig, err = admin.TLS(cfg) // millrace status --at 10.0.0.1:8001 --cert client.pem --key client.key --ca authorities.pem
 //
-// Without certificates there is no authentication: anyone who reaches the handler can read and
-// replace all data. Serve it on a loopback address or in a network that you trust. The handler
-// refuses requests from web pages, which a browser on the same machine could send; see [Guard].
+// The program's own authentication, in front of the handler: set [Config].AlreadyAuthenticated.
+//
+// The status shows the members, their addresses and [engine.Config].MemberData, but nothing of the
+// state. The handler refuses requests from web pages; see [Guard].
 //
 // # Requests
 //
@@ -57,6 +67,6 @@
 // trailer. The state passes through the logs of all nodes, so their disks need room for it. The
 // timeouts of the program's [http.Server] apply to neither request.
 //
-//	$ curl -d '{"add": [{"id": 4, "address": "10.0.0.4:7001"}]}' http://10.0.0.1:8001/millrace/v1/members
+//	$ curl --oauth2-bearer "$MILLRACE_TOKEN" -d '{"add": [{"id": 4, "address": "10.0.0.4:7001"}]}' http://10.0.0.1:8001/millrace/v1/members
 //	{"group":1,"entry":12,"members":[{"id":1,"address":"10.0.0.1:7001","admin":"10.0.0.1:8001","role":"voter"}, ...
 package admin

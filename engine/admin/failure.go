@@ -49,14 +49,19 @@ func refuse(w http.ResponseWriter, err error) {
 	refuseAs(w, class, err)
 }
 
-// refuseAs writes an error of a given class. The answer states its length, so that it is complete
-// before the handler returns. Otherwise a client that waits for "100 Continue" would wait for the
-// end of the answer, while [stream.drain] waits for the body that this client never sends.
+// refuseAs writes an error of a given class.
 func refuseAs(w http.ResponseWriter, class engine.Class, err error) {
+	writeFailure(w, statusOf(class), &Failure{Text: textOf(err), Class: class.String()})
+}
+
+// writeFailure states the length of the answer, so that it is complete before the handler returns.
+// Otherwise a client that waits for "100 Continue" would wait for the end of the answer, while
+// [stream.drain] waits for the body that this client never sends.
+func writeFailure(w http.ResponseWriter, code int, f *Failure) {
 	var body bytes.Buffer
-	encodeJSON(&body, &Failure{Text: textOf(err), Class: class.String()})
+	encodeJSON(&body, f)
 	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
-	beginJSON(w, statusOf(class))
+	beginJSON(w, code)
 	_, _ = body.WriteTo(w) // the client may be gone
 }
 

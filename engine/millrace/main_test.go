@@ -25,10 +25,16 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/loopback"
+	"github.com/millrace/millrace/internal/trust"
 )
+
+const testToken = "the-token-of-these-tests"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if err := os.Setenv(trust.TokenVariable, testToken); err != nil { // for the nodes and the command
+		panic("BUG: " + err.Error())
+	}
 	var tests goleak.TestingM = twiceAsMany{m}
 	flag.Visit(func(f *flag.Flag) {
 		if f.Name == "test.parallel" { // the user has chosen

@@ -44,6 +44,7 @@ func TestStateWithoutRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.Header.Set("Authorization", "Bearer "+testToken)
 	request.Header.Set("Expect", "100-continue") // without it, package http waits a little before it closes the connection
 	answer, err := http.DefaultClient.Do(request)
 	if err != nil {

@@ -56,7 +56,7 @@ func (c *Credentials) chosenToDial(base *tls.Config) func(*tls.CertificateReques
 
 // withoutConnection calls a function that was written for the other side of a handshake. It may
 // panic, because the connection and the context are missing.
-func withoutConnection(name string, get func() (*tls.Certificate, error)) (found *tls.Certificate, err error) {
+func withoutConnection[T any](name string, get func() (*T, error)) (found *T, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			found, err = nil, fmt.Errorf("%s panicked; as the only function it is called for incoming and outgoing connections: %v", name, cause)

@@ -27,6 +27,7 @@
 // # Reading order
 //
 // name.go, credentials.go, files.go; chosen.go, certificates returned by a program's functions;
-// ending.go, how a handshake ended; authority.go, which issues certificates for runs of the
-// benchmark suite and for tests.
+// ending.go, how a handshake ended; foreign.go, connections to the program's own servers; token.go,
+// the operators' secret; authority.go, which issues certificates for runs of the benchmark suite
+// and for tests.
 package trust

@@ -142,7 +142,7 @@ func (c *large) shortenLogs() {
 	for id, members := range c.members {
 		request := httptest.NewRequest(http.MethodPost, "http://127.0.0.1"+admin.Path+"snapshot", strings.NewReader("{}"))
 		response := httptest.NewRecorder()
-		admin.New(members[0], admin.Config{}).ServeHTTP(response, request)
+		admin.New(members[0], admin.Config{AlreadyAuthenticated: true}).ServeHTTP(response, request)
 		if response.Code != http.StatusOK {
 			c.t.Fatalf("node %d answered %d: %s", id, response.Code, response.Body)
 		}

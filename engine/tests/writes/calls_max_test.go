@@ -163,7 +163,7 @@ func TestCallsMaxSparesRetriesAndAdministration(t *testing.T) {
 		w := httptest.NewRecorder()
 		request := httptest.NewRequest(http.MethodPost, "http://localhost"+admin.Path+"members", strings.NewReader(`{}`))
 		request.RemoteAddr = "127.0.0.1:1"
-		admin.New(node, admin.Config{}).ServeHTTP(w, request)
+		admin.New(node, admin.Config{AlreadyAuthenticated: true}).ServeHTTP(w, request)
 		if !strings.Contains(w.Body.String(), "not the leader") {
 			t.Errorf("a change of the members got %s, want the leader's name", w.Body)
 		}
