@@ -126,3 +126,18 @@ func TestRefusedRetryKeepsTheOutcomeUnknown(t *testing.T) {
 		p.Once(2)
 	})
 }
+
+// A client that has lost the serial of its command must not pay anew with each retry.
+func TestRetryRefusesSerial0(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 1})
+		s := testbed.OpenSession(t, c.Leader())
+		if _, err := s.Retry(t.Context(), 0, []byte(payment)); !errors.As(err, new(*engine.ArgumentError)) {
+			t.Errorf("got %v, want an ArgumentError", err)
+		}
+		if state := s.State(); state.Next != 1 {
+			t.Errorf("the session has used a serial: %+v", state)
+		}
+		c.Once(0)
+	})
+}
