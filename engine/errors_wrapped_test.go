@@ -6,6 +6,10 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -65,7 +69,7 @@ type attempt struct {
 func attempts() (all []attempt) {
 	timedOut := &engine.UnknownError{Cause: context.DeadlineExceeded}
 	for _, err := range []error{
-		engine.ErrBusy, engine.ErrStopped, context.DeadlineExceeded,
+		engine.ErrBusy, engine.ErrStopped,
 		&engine.BusyError{}, &engine.NotLeaderError{}, &engine.QuorumError{Cause: context.Canceled},
 		&engine.ContextError{Err: context.Canceled, Cause: timedOut},
 		cause.Errorf("%w: %w", engine.ErrStopped, wal.ErrPoisoned),
@@ -155,9 +159,9 @@ func TestOpaqueWrappersKeepARefusal(t *testing.T) {
 		want engine.Class
 	}{
 		{wrapWithIs([]error{&engine.BusyError{}}), engine.ClassRetry},
-		{wrapWithIs([]error{otherCall}), engine.ClassContext},
+		{wrapWithIs([]error{otherCall}), engine.ClassUnknown}, // it looks like a bare context error
 		{wrapWithBoth([]error{otherCall}), engine.ClassContext},
-		{wrapWithIs([]error{engine.ErrBusy, context.Canceled, engine.ErrStopped}), engine.ClassStopped},
+		{wrapWithIs([]error{engine.ErrBusy, engine.ErrStopped}), engine.ClassStopped},
 		{wrapWithLast([]error{&engine.QuorumError{Cause: context.Canceled}}), engine.ClassRetry},
 		{wrapWithBoth([]error{&engine.AppliedError{}}), engine.ClassDone},
 		{claimsBusy{io.EOF}, engine.ClassRetry},
@@ -165,6 +169,56 @@ func TestOpaqueWrappersKeepARefusal(t *testing.T) {
 	} {
 		if got := engine.ClassOf(c.err); got != c.want {
 			t.Errorf("%T %v has the class %v, want %v", c.err, c.err, got, c.want)
+		}
+	}
+}
+
+// httpTimeout matches the context's error, as the timeouts of net and net/http do.
+type httpTimeout struct{}
+
+func (httpTimeout) Error() string        { return "timeout" }
+func (httpTimeout) Is(target error) bool { return target == context.DeadlineExceeded }
+
+func TestNotDoneNeedsTheEnginesEvidence(t *testing.T) {
+	t.Parallel()
+	refusal := &engine.NotLeaderError{}
+	flattened := fmt.Errorf("attempt 1: %v", &engine.UnknownError{Cause: io.EOF})
+	reset := &url.Error{Op: "Post", Err: net.ErrClosed}
+	_, noFile := os.Open(filepath.Join(t.TempDir(), "receipt"))
+	for _, c := range []struct {
+		err   error
+		class engine.Class
+	}{
+		{context.Canceled, engine.ClassUnknown},
+		{fmt.Errorf("paying: %w", context.DeadlineExceeded), engine.ClassUnknown},
+		{&url.Error{Op: "Post", Err: httpTimeout{}}, engine.ClassUnknown},
+		{errors.Join(flattened, refusal), engine.ClassUnknown},
+		{errors.Join(refusal, errors.Join(flattened, reset)), engine.ClassUnknown},
+		{errors.Join(flattened, &engine.AppliedError{}), engine.ClassUnknown},
+		{fmt.Errorf("%w; then %w", flattened, refusal), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", flattened, refusal), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", errors.New((&engine.UnknownError{LogID: engine.LogID{Index: 7}}).Error()), refusal), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", refusal, reset), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", reset, refusal), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", context.Canceled, refusal), engine.ClassUnknown},
+		{openList{attemptList{lastOnly{silentList{flattened, refusal}}}}, engine.ClassUnknown},
+		{wrapWithLast([]error{context.Canceled, refusal}), engine.ClassUnknown},
+		{noFile, engine.ClassRefused},
+		{errors.Join(refusal, noFile), engine.ClassRefused},
+		{errors.Join(noFile, &engine.UnknownError{}), engine.ClassUnknown},
+		{errors.Join(&engine.AppliedError{}, noFile), engine.ClassUnknown},
+	} {
+		if fate, class := engine.FateOf(c.err), engine.ClassOf(c.err); fate != engine.FateUnknown || class != c.class {
+			t.Errorf("%q is %v, of class %v; want unknown, of class %v", c.err, fate, class, c.class)
+		}
+	}
+	for _, err := range []error{
+		fmt.Errorf("%w: %w", errors.New("payment failed"), refusal),
+		fmt.Errorf("%w: node 2: %w", engine.ErrMembership, reset),
+		errors.Join(refusal, nil, &engine.ContextError{Err: context.Canceled}),
+	} {
+		if fate := engine.FateOf(err); fate != engine.FateNotDone {
+			t.Errorf("%q is %v, want not done", err, fate)
 		}
 	}
 }

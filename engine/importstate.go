@@ -75,7 +75,7 @@ type GroupState struct {
 // or two with the same group.
 func ImportHostStates(cfg HostConfig, address string, states ...GroupState) error {
 	if err := cfg.Config.importStates(address, states); err != nil {
-		return fmt.Errorf("import of a state into %s: %w", brief.Value(cfg.Dir), brief.Error(err))
+		return ownRefusal(fmt.Errorf("import of a state into %s: %w", brief.Value(cfg.Dir), brief.Error(err)))
 	}
 	return nil
 }

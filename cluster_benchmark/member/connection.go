@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/cause"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -211,3 +212,19 @@ func (c *Conn) Call(ctx context.Context, k Kind, body []byte, changes bool) ([]b
 	}
 	return result, nil
 }
+
+// ConnectionError says that there is no connection to a node. The call that returns it had no
+// effect; one with an unknown outcome returns it in an [engine.UnknownError]. Dial again, or ask
+// another node.
+type ConnectionError struct {
+	Address string
+	Cause   error
+}
+
+// Error names the address.
+func (e *ConnectionError) Error() string {
+	return fmt.Sprintf("no connection with %s: %v", e.Address, e.Cause)
+}
+
+// Unwrap returns the cause and [engine.ErrStopped], which gives the error its class.
+func (e *ConnectionError) Unwrap() error { return cause.Errorf("%w: %w", engine.ErrStopped, e.Cause) }

@@ -32,8 +32,8 @@ func (e *Error) Unwrap() error { return e.like }
 // repeated initialization nothing remains to be done.
 var wireErrors = []error{
 	&engine.SessionExpiredError{}, engine.ErrInitialized,
-	&engine.UnknownError{}, &engine.AppliedError{}, engine.ErrBusy, &engine.NotLeaderError{}, engine.ErrPurged, context.DeadlineExceeded,
-	&engine.ForwardError{}, codec.ErrCorrupt, wal.ErrPoisoned, engine.ErrStopped,
+	&engine.UnknownError{}, &engine.AppliedError{}, engine.ErrBusy, &engine.NotLeaderError{}, engine.ErrPurged,
+	&engine.ContextError{Err: context.DeadlineExceeded}, &engine.ForwardError{}, codec.ErrCorrupt, wal.ErrPoisoned, engine.ErrStopped,
 	engine.ErrNotMember, // a caller that repeats a removal treats this as success
 }
 
@@ -74,19 +74,3 @@ func readFailure(address string, body []byte) error {
 	}
 	return e
 }
-
-// ConnectionError says that there is no connection to a node. The call that returns it had no
-// effect; one with an unknown outcome returns it in an [engine.UnknownError]. Dial again, or ask
-// another node.
-type ConnectionError struct {
-	Address string
-	Cause   error
-}
-
-// Error names the address.
-func (e *ConnectionError) Error() string {
-	return fmt.Sprintf("no connection with %s: %v", e.Address, e.Cause)
-}
-
-// Unwrap returns the cause and [engine.ErrStopped], which gives the error its class.
-func (e *ConnectionError) Unwrap() []error { return []error{engine.ErrStopped, e.Cause} }

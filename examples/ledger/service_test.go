@@ -223,7 +223,8 @@ func TestStatusOf(t *testing.T) {
 		engine.ErrStopped:                                     codes.Unavailable,
 		engine.ErrBusy:                                        codes.ResourceExhausted,
 		engine.ErrTooLarge:                                    codes.InvalidArgument,
-		context.DeadlineExceeded:                              codes.DeadlineExceeded,
+		context.DeadlineExceeded:                              codes.Unknown,
+		&engine.ContextError{Err: context.DeadlineExceeded}:   codes.DeadlineExceeded,
 	} {
 		wantCode(t, want, statusOf(err))
 	}

@@ -65,7 +65,7 @@ func followedRows() []row {
 		"The leadership in `Proposal.IfLeader` is over. Discard any state that you keep for it.",
 		hasType[*engine.LeadershipError], forgetLeadership,
 	}, {
-		engine.ClassContext, "`context.Canceled`, `context.DeadlineExceeded`, `ContextError`",
+		engine.ClassContext, "`ContextError`",
 		"Give up, or allow more time.",
 		hasValue(context.Canceled, context.DeadlineExceeded), giveUpOrRepeat,
 	}, {
@@ -84,6 +84,8 @@ var otherRows = []string{
 	// These are about the membership or the leadership, or about a restore.
 	"`BehindError`, `StagedError`", "`ErrLeaderLeaves`, `ErrTransferInProgress`", "`ChangedError`",
 	"`RemovedError`", "`TransferError`", "`ErrRestoreGivenUp`",
+	// Calls return these only inside other errors.
+	"`context.Canceled` or `context.DeadlineExceeded` by itself",
 	// A write gets this one as the cause of an UnknownError or of ErrStopped.
 	"`wal.ErrPoisoned`",
 }

@@ -113,9 +113,9 @@ func TestClassOf(t *testing.T) {
 		{nil, engine.ClassDone},
 		{errors.New("of somebody else"), engine.ClassUnknown},
 		{&engine.UnknownError{Cause: &engine.NotLeaderError{}}, engine.ClassUnknown},
-		{fmt.Errorf("%w: %w", &engine.NotLeaderError{}, context.DeadlineExceeded), engine.ClassLeader},
+		{cause.Errorf("%w: %w", &engine.NotLeaderError{}, context.DeadlineExceeded), engine.ClassLeader},
 		{fmt.Errorf("node 1 %w: %w", engine.ErrStopped, &engine.StateMachineError{}), engine.ClassStopped},
-		{fmt.Errorf("waiting for a leader: %w", context.DeadlineExceeded), engine.ClassContext},
+		{fmt.Errorf("waiting for a leader: %w", context.DeadlineExceeded), engine.ClassUnknown},
 	} {
 		if got := engine.ClassOf(c.err); got != c.want {
 			t.Errorf("%v: %v, want %v", c.err, got, c.want)
@@ -141,16 +141,16 @@ func TestFateOf(t *testing.T) {
 		want engine.Fate
 	}{
 		{nil, engine.FateDone},
-		{context.Canceled, engine.FateNotDone},
-		{context.DeadlineExceeded, engine.FateNotDone},
+		{context.Canceled, engine.FateUnknown},
+		{context.DeadlineExceeded, engine.FateUnknown},
 		{errors.New("of somebody else"), engine.FateUnknown},
 		{&fs.PathError{Op: "sync", Path: "/x", Err: syscall.EIO}, engine.FateUnknown},
-		{&fs.PathError{Op: "mkdir", Path: "/x", Err: fs.ErrExist}, engine.FateNotDone},
-		{fmt.Errorf("node 1: %w", errors.Join(engine.ErrWitnessLog, syscall.EIO)), engine.FateNotDone},
+		{&fs.PathError{Op: "mkdir", Path: "/x", Err: fs.ErrExist}, engine.FateUnknown},
+		{fmt.Errorf("node 1: %w", errors.Join(engine.ErrWitnessLog, syscall.EIO)), engine.FateUnknown},
 		// What an error wraps does not decide.
 		{&engine.UnknownError{LogID: codec.LogID{Index: 7}, Cause: &engine.NotLeaderError{}}, engine.FateUnknown},
 		{&engine.UnknownError{Cause: &engine.ForwardError{Node: 2, Text: "busy"}}, engine.FateUnknown},
-		{fmt.Errorf("%w: %w", &engine.BehindError{}, context.DeadlineExceeded), engine.FateNotDone},
+		{cause.Errorf("%w: %w", &engine.BehindError{}, context.DeadlineExceeded), engine.FateNotDone},
 		{cause.Errorf("node 1 %w: %w", engine.ErrStopped, &engine.UnknownError{Cause: syscall.EIO}), engine.FateNotDone},
 		{cause.Errorf("%w after byte 0: %w", engine.ErrRestoreGivenUp, &engine.OpenCommandError{Cause: syscall.EIO}), engine.FateNotDone},
 		{&engine.StagedError{Cause: &engine.AppliedError{}}, engine.FateNotDone},
