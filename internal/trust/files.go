@@ -33,7 +33,7 @@ func (s *Source) read() (c contents, err error) {
 		{"Certificate", s.Certificate, &c.certificate}, {"Key", s.Key, &c.key}, {"Authorities", s.Authorities, &c.authorities},
 	} {
 		if *f.to, err = readFile(f.path); err != nil {
-			return c, fmt.Errorf("%s: %w, want a PEM file with LF line endings", about(f.setting, f.path), err)
+			return c, fmt.Errorf("%s: %w, want a PEM file in UTF-8", about(f.setting, f.path), err)
 		}
 	}
 	return c, nil
@@ -69,10 +69,8 @@ func readFile(path string) ([]byte, error) {
 		return nil, err
 	case len(data) > fileBytesMax:
 		return nil, fmt.Errorf("it has more than %d bytes", fileBytesMax)
-	case bytes.HasPrefix(data, []byte("\xef\xbb\xbf")) || bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")):
-		return nil, errors.New("it begins with a byte order mark, which can hide the first block")
-	case bytes.ContainsRune(data, '\r') && bytes.Contains(data, []byte(begin)): // other files are no PEM; config reports that
-		return nil, errors.New("its lines end in CR LF")
+	case bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")):
+		return nil, errors.New("it begins with the byte order mark of UTF-16")
 	}
 	return data, nil
 }
@@ -80,6 +78,9 @@ func readFile(path string) ([]byte, error) {
 // blocks returns the blocks of a PEM file. encoding/pem skips damaged blocks, and a missing
 // authority would only be noticed when its nodes are refused.
 func blocks(data []byte) (list []*pem.Block, err error) {
+	// Editors on Windows begin a file with a byte order mark, which would hide the block behind it.
+	// In a bundle of such files, any block may have one.
+	data = bytes.ReplaceAll(data, []byte("\ufeff"+begin), []byte(begin))
 	begun := bytes.Count(data, []byte(begin))
 	for {
 		var block *pem.Block

@@ -108,8 +108,6 @@ func TestBadFilesAreNamed(t *testing.T) {
 		"no key":          {func(_ *testing.T, s *Source) { s.Key = s.Certificate }, key, "BEGIN PRIVATE KEY"},
 		"no certificate":  {func(_ *testing.T, s *Source) { s.Certificate = s.Key }, certificate, "BEGIN CERTIFICATE"},
 		"other authority": {func(t *testing.T, s *Source) { other, _ := files(t); s.Authorities = other.Authorities }, certificate, "unknown authority"},
-		"CRLF":            {alter(certificate, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n")) }), certificate, "CR LF"},
-		"byte order mark": {alter(key, func(b []byte) []byte { return append([]byte("\xef\xbb\xbf"), b...) }), key, "byte order mark"},
 		"UTF-16":          {alter(authorities, func(b []byte) []byte { return append([]byte("\xff\xfe"), b...) }), authorities, "byte order mark"},
 		"DER":             {alter(certificate, func([]byte) []byte { return []byte("0\x82\r\x01") }), certificate, "BEGIN CERTIFICATE"},
 		"damaged":         {alter(certificate, func(b []byte) []byte { b[60]++; return b }), certificate, "certificate"},
@@ -492,6 +490,28 @@ func TestOwnerOfACertificate(t *testing.T) {
 		cluster, node := ownerOf(leaf)
 		if p := PartyOf(leaf, cluster); cluster != "a b" || node != c.node || !p.Speaks(node) {
 			t.Errorf("%v belongs to node %d of %q, and speaks for it: %t", c.name, node, cluster, p.Speaks(node))
+		}
+	}
+}
+
+// TestFilesFromWindows: the second block of a bundle counts too, here the only authority that fits.
+func TestFilesFromWindows(t *testing.T) {
+	t.Parallel()
+	for _, mark := range []string{"", "\ufeff"} {
+		s, _ := files(t)
+		other, _ := files(t)
+		saved := func(path string) string {
+			return mark + strings.ReplaceAll(string(must[[]byte](t)(os.ReadFile(path))), "\n", "\r\n")
+		}
+		for path, text := range map[string]string{
+			s.Certificate: saved(s.Certificate), s.Key: saved(s.Key), s.Authorities: saved(other.Authorities) + saved(s.Authorities),
+		} {
+			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := Open(s, cluster, 1, quiet); err != nil {
+			t.Errorf("with CRLF and the mark %q: %v", mark, err)
 		}
 	}
 }
