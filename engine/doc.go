@@ -104,8 +104,8 @@
 //
 // # Goroutine leak checks
 //
-// Importing this package starts two idle goroutines in gnet's global pool. They are left running,
-// since the program may use gnet too. Pass these options to goleak:
+// Importing this package starts four idle goroutines, in the global pools of gnet and ants. They
+// are left running, since the program may use those pools too. Pass these options to goleak:
 //
 //	goleak.IgnoreAnyFunction("github.com/panjf2000/ants/v2.(*poolCommon).purgeStaleWorkers")
 //	goleak.IgnoreAnyFunction("github.com/panjf2000/ants/v2.(*poolCommon).ticktock")

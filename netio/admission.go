@@ -45,19 +45,25 @@ type newConn struct {
 // add queues a connection. If the queue is full, it closes and returns the longest waiting
 // connection of the address that has most of them, so that an address harms itself first.
 func (d *admission) add(c net.Conn) (evicted *newConn) {
+	// The methods of a connection may be the program's, and may block. RemoteAddr does behind a
+	// proxy that sends the address first. So none is called under the lock.
+	g := &newConn{conn: c, remote: hostOf(c.RemoteAddr())}
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	if d.closed {
+		d.mu.Unlock()
 		_ = c.Close()
 		return nil
 	}
 	if len(d.waiting) >= waitingFactor*d.limit {
 		evicted = most(d.waiting)
-		_ = evicted.conn.Close() // nothing was exchanged on it
 		d.waiting = without(d.waiting, evicted)
 	}
-	d.waiting = append(d.waiting, &newConn{conn: c, remote: hostOf(c.RemoteAddr())})
+	d.waiting = append(d.waiting, g)
 	d.notify()
+	d.mu.Unlock()
+	if evicted != nil {
+		_ = evicted.conn.Close() // nothing was exchanged on it
+	}
 	return evicted
 }
 
@@ -70,6 +76,9 @@ func (d *admission) next(ctx context.Context) (g, evicted *newConn) {
 	// to be closed.
 	for ctx.Err() == nil {
 		g, evicted, wait := d.tryNext()
+		if evicted != nil {
+			_ = evicted.conn.Close() // its own goroutine gets the error
+		}
 		if g != nil {
 			return g, evicted
 		}
@@ -98,7 +107,6 @@ func (d *admission) tryNext() (g, evicted *newConn, wait time.Duration) {
 			return nil, nil, wait
 		}
 		evicted.evicted = true
-		_ = evicted.conn.Close() // its own goroutine gets the error
 		d.active = without(d.active, evicted)
 	}
 	// Prefer the address with the fewest handshakes in progress. If connections were served in
@@ -121,11 +129,12 @@ func (d *admission) leave(g *newConn) (evicted bool) {
 
 func (d *admission) closeWaiting() {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, g := range d.waiting {
+	waiting := d.waiting
+	d.waiting, d.closed = nil, true
+	d.mu.Unlock()
+	for _, g := range waiting {
 		_ = g.conn.Close() // nothing was exchanged on it
 	}
-	d.waiting, d.closed = nil, true
 }
 
 func (d *admission) notify() {

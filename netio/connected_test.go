@@ -37,3 +37,28 @@ func TestConnectedSaysWhetherPacketsCanLeave(t *testing.T) {
 		t.Errorf("with the way from 1 to 2 cut: %v there, %v back, want false and true", one.Connected(2, codec.LaneAppend), two.Connected(1, codec.LaneAppend))
 	}
 }
+
+// TestNotConnectedUntilLossIsReported: a new connection refuses packets until Down has reported
+// those that were lost before it. A forwarded write or its answer would be among them.
+func TestNotConnectedUntilLossIsReported(t *testing.T) {
+	t.Parallel()
+	told, during := newSink(), make(chan bool, 1)
+	var a *TCP
+	told.onDown = func(peer codec.NodeID, lane codec.Lane) {
+		if lane == codec.LaneAppend {
+			select {
+			case during <- a.Connected(peer, lane):
+			default:
+			}
+		}
+	}
+	cfg := testConfig(1)
+	cfg.MessageBytesMax = 1 << 20
+	start(t, cfg, told, func(tr *TCP) { a = tr })
+	connect(t, a, 2, start(t, testConfig(2), newSink()).Addr())
+	a.Send(codec.LaneAppend, []codec.Packet{forwardOf(2, 1, cfg.MessageBytesMax)})
+	if <-during {
+		t.Error("connected while the stream refuses packets")
+	}
+	until(t, "the stream to take packets again", func() bool { return a.Connected(2, codec.LaneAppend) })
+}

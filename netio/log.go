@@ -2,7 +2,6 @@ package netio
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"maps"
 	"sync"
@@ -143,20 +142,4 @@ func (t *TCP) reportShortage(err error) bool {
 	t.report.report(slog.LevelError, "shortage",
 		"out of file descriptors or memory for connections to peers; trying again", "listen", t.Addr(), "error", err)
 	return true
-}
-
-// gnetLogger writes gnet's own lines to the transport's logger, mostly at debug level. Even gnet's
-// errors are only warnings, because this package reports their consequences itself.
-type gnetLogger struct{ log *slog.Logger }
-
-func (g gnetLogger) Debugf(format string, args ...any) { g.write(slog.LevelDebug, format, args) }
-func (g gnetLogger) Infof(format string, args ...any)  { g.write(slog.LevelDebug, format, args) }
-func (g gnetLogger) Warnf(format string, args ...any)  { g.write(slog.LevelDebug, format, args) }
-func (g gnetLogger) Errorf(format string, args ...any) { g.write(slog.LevelWarn, format, args) }
-func (g gnetLogger) Fatalf(format string, args ...any) { g.write(slog.LevelError, format, args) }
-
-func (g gnetLogger) write(level slog.Level, format string, args []any) {
-	if g.log.Enabled(context.Background(), level) {
-		g.log.Log(context.Background(), level, "gnet: "+fmt.Sprintf(format, args...))
-	}
 }

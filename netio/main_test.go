@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
-// gnet imports a package with a pool of goroutines that is never used here. Two of its goroutines
-// start at import.
+// gnet imports a package with a pool of goroutines that is never used here. That pool and the
+// default pool of ants start two goroutines each at import.
 func TestMain(m *testing.M) {
 	leaks.VerifyTestMain(inAllModes{m},
 		goleak.IgnoreTopFunction("github.com/panjf2000/ants/v2.(*poolCommon).purgeStaleWorkers"),

@@ -107,11 +107,15 @@ func (in *inConn) notePending() {
 	// Connections record their size and make room one at a time. Otherwise the newest one could be
 	// closed for the others.
 	in.t.memoryMu.Lock()
-	defer in.t.memoryMu.Unlock()
 	in.pendingBytes.Store(pendingBytes)
-	for _, other := range in.t.overLimit(in) {
-		in.t.reportLimit(AcceptTooMuch, other.remote)
+	leaving := in.t.overLimit(in)
+	for _, other := range leaving {
+		in.t.counters.count(AcceptTooMuch, 1)
 		other.slot.clear(other)
+	}
+	in.t.memoryMu.Unlock()
+	for _, other := range leaving {
+		in.t.logLimit(AcceptTooMuch, other.remote)
 	}
 }
 

@@ -405,8 +405,8 @@ func (r *Receiver) begin(p *queuedChunk) (err error) {
 	r.finished, r.draft, r.draftID = nil, p.draftName(), p.chunk.ID
 	held := r.in.Offset()
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.progress = Intake{ID: p.chunk.ID, From: p.peer, Began: r.cfg.Now(), Held: held}
+	r.mu.Unlock()
 	r.cfg.Logger.Info("receiving snapshot", "peer", p.peer, "snapshot", p.message.Log, "bytes", p.chunk.ID.Size, "held", held)
 	return nil
 }

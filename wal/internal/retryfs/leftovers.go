@@ -42,12 +42,13 @@ func (l *Leftovers) Discard(name string) (gone bool) {
 		return true
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.names) == 0 {
-		l.logger.Warn("a file that is no longer needed could not be deleted; trying again later", "file", name, "error", err)
-	}
+	first := len(l.names) == 0
 	if !l.stopped && !slices.Contains(l.names, name) {
 		l.set(append(l.names, name))
+	}
+	l.mu.Unlock()
+	if first {
+		l.logger.Warn("a file that is no longer needed could not be deleted; trying again later", "file", name, "error", err)
 	}
 	return false
 }
