@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 
 	"go.opentelemetry.io/otel"
@@ -26,7 +27,8 @@ func Observer(provider trace.TracerProvider) func(clusterID string, node engine.
 	}
 	tracer := provider.Tracer(scope)
 	return func(clusterID string, node engine.NodeID) engine.Observer {
-		common := []attribute.KeyValue{attribute.String("millrace.cluster_id", clusterID), id("millrace.node_id", node)}
+		// An exporter drops a whole batch of spans if one text is not UTF-8.
+		common := []attribute.KeyValue{attribute.String("millrace.cluster_id", strings.ToValidUTF8(clusterID, "\ufffd")), id("millrace.node_id", node)}
 		return engine.Observer{Trace: func(ctx context.Context, c engine.TracedCall) *engine.CallTrace {
 			if c.Parent != (engine.TraceParent{}) {
 				ctx = trace.ContextWithRemoteSpanContext(ctx, spanOf(c.Parent, c.State))

@@ -112,3 +112,6 @@ func tail(text string, bytes int) string {
 	}
 	return text[from:]
 }
+
+// AsInJSON returns a text as it comes back from JSON, with U+FFFD for each byte that is not UTF-8.
+func AsInJSON(text string) string { return string([]rune(text)) }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"unicode"
+
+	"github.com/millrace/millrace/internal/brief"
 )
 
 // TokenVariable is the environment variable with the default token.
@@ -66,6 +68,5 @@ const ChallengePrefix = `Bearer realm="millrace/`
 // Challenge returns the value of the header WWW-Authenticate by which a node asks for the token of
 // its cluster.
 func Challenge(cluster string) string {
-	// Clients know the name from JSON, which has U+FFFD for each byte that is not UTF-8.
-	return ChallengePrefix + url.PathEscape(string([]rune(cluster))) + `"`
+	return ChallengePrefix + url.PathEscape(brief.AsInJSON(cluster)) + `"` // clients know the name from JSON
 }

@@ -216,3 +216,34 @@ func TestExportDamaged(t *testing.T) {
 		t.Errorf("an export without its file: %v", err)
 	}
 }
+
+func TestExportOfAClusterWhoseNameIsNotUTF8(t *testing.T) {
+	t.Parallel()
+	mem := vfs.NewMem()
+	cfg := testConfig(mem)
+	cfg.Cluster = "z\xfc\xfcrich"
+	s := open(t, cfg)
+	if err := s.Export(mustTake(t, s, Meta{Base: baseAt(3, 900)}, []byte("state")), mem, exportDir); err != nil {
+		t.Fatal(err)
+	}
+	r, err := OpenExport(mem, exportDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if cluster, _ := r.Cluster(); cluster != cfg.Cluster {
+		t.Errorf("it is of cluster %q, want %q", cluster, cfg.Cluster)
+	}
+}
+
+// TestLargeSessionsAreAllocatedOnce: a small file can hold a table of a gigabyte.
+func TestLargeSessionsAreAllocatedOnce(t *testing.T) {
+	t.Parallel()
+	r, chunk := Reader{info: Info{SessionsBytes: 40 << 20}}, make([]byte, 1<<20)
+	for range 24 {
+		r.keepSessions(chunk)
+	}
+	if len(r.sessions) != 24<<20 || cap(r.sessions) != 40<<20 {
+		t.Errorf("it has %d bytes and room for %d, want 24 and 40 MiB", len(r.sessions), cap(r.sessions))
+	}
+}
