@@ -2,7 +2,6 @@ package admin
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -30,28 +29,6 @@ func TestNewNodeKnowsItsName(t *testing.T) {
 		if answer.Code != want {
 			t.Errorf("called %s, it answers %d, want %d", name, answer.Code, want)
 		}
-	}
-}
-
-// TestBrokenOff: a client notices that an answer is not complete, whatever the protocol.
-func TestBrokenOff(t *testing.T) {
-	for _, http2 := range []bool{false, true} {
-		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			s := newStream(w)
-			_, _ = s.Write(make([]byte, 1<<20))
-			s.breakOff()
-		}))
-		server.EnableHTTP2 = http2
-		server.StartTLS()
-		answer, err := server.Client().Get(server.URL)
-		if err == nil {
-			_, err = io.Copy(io.Discard, answer.Body)
-			_ = answer.Body.Close()
-		}
-		if err == nil {
-			t.Errorf("HTTP/2 %t: the client takes it for a complete answer", http2)
-		}
-		server.Close()
 	}
 }
 

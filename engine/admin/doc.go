@@ -61,11 +61,15 @@
 // succeeds, or until the class is "refused" or "broken". If the leader has changed, send it to the
 // new one.
 //
-// A backup is the output of [engine.Raft.WriteExport]. If it can't be completed, the handler aborts
-// the connection, so that curl fails; [engine.OpenExport] verifies the received data. A restore
-// takes the state as it is read from an [engine.Exported], with its SHA-256 digest as a header or
-// trailer. The state passes through the logs of all nodes, so their disks need room for it. The
-// timeouts of the program's [http.Server] apply to neither request.
+// Behind a load balancer, name the node that a request is for, as in ?cluster=orders&node=2. Any
+// other node answers 421, and does nothing.
+//
+// A backup is the output of [engine.Raft.WriteExport], and states its length. If it can't be
+// completed, the handler also panics with [http.ErrAbortHandler], so the download fails;
+// [engine.OpenExport] verifies the received data. A restore takes the state as it is read from an
+// [engine.Exported], with its SHA-256 digest as a header or trailer; proxies drop trailers. The state
+// passes through the logs of all nodes, so their disks need room for it. The timeouts of the
+// program's [http.Server] apply to neither request.
 //
 //	$ curl --oauth2-bearer "$MILLRACE_TOKEN" -d '{"add": [{"id": 4, "address": "10.0.0.4:7001"}]}' http://10.0.0.1:8001/millrace/v1/members
 //	{"group":1,"entry":12,"members":[{"id":1,"address":"10.0.0.1:7001","admin":"10.0.0.1:8001","role":"voter"}, ...

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -54,15 +53,9 @@ func refuseAs(w http.ResponseWriter, class engine.Class, err error) {
 	writeFailure(w, statusOf(class), &Failure{Text: textOf(err), Class: class.String()})
 }
 
-// writeFailure states the length of the answer, so that it is complete before the handler returns.
-// Otherwise a client that waits for "100 Continue" would wait for the end of the answer, while
-// [stream.drain] waits for the body that this client never sends.
 func writeFailure(w http.ResponseWriter, code int, f *Failure) {
-	var body bytes.Buffer
-	encodeJSON(&body, f)
-	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
-	beginJSON(w, code)
-	_, _ = body.WriteTo(w) // the client may be gone
+	w.Header().Del("Content-Type") // of the answer that was planned
+	writeJSON(w, code, f)
 }
 
 // textOf returns the text of an error without the expiry of this package's own time limit, which
@@ -85,25 +78,23 @@ func statusOf(class engine.Class) int {
 	return http.StatusInternalServerError
 }
 
-// writeJSON writes values, each on a line.
+// writeJSON writes values, each on a line. It states the length of the answer, so that a client
+// notices missing lines, and has the whole answer before the handler returns. Otherwise a client
+// that waits for "100 Continue" would wait for the end of the answer, while [stream.drain] waits for
+// the body that this client never sends.
 func writeJSON[T any](w http.ResponseWriter, code int, values ...T) {
-	beginJSON(w, code)
-	encodeJSON(w, values...)
-}
-
-func beginJSON(w http.ResponseWriter, code int) {
+	var body bytes.Buffer
+	out := json.NewEncoder(&body)
+	out.SetEscapeHTML(false)
+	for i := range values {
+		_ = out.Encode(&values[i]) // this package's types have no value that JSON lacks
+	}
 	if w.Header().Get("Content-Type") == "" {
 		w.Header().Set("Content-Type", "application/json")
 	}
+	w.Header().Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(code)
-}
-
-func encodeJSON[T any](w io.Writer, values ...T) {
-	out := json.NewEncoder(w)
-	out.SetEscapeHTML(false)
-	for i := range values {
-		_ = out.Encode(&values[i]) // the client may be gone
-	}
+	_, _ = body.WriteTo(w) // the client may be gone
 }
 
 // bodyBytesMax limits a request in JSON.

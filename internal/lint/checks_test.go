@@ -372,6 +372,9 @@ func checkPanics(t *tree) []string {
 		if id, ok := call.Fun.(*ast.Ident); !ok || id.Name != "panic" || len(call.Args) != 1 {
 			return
 		}
+		if p, name, _ := selector(s.file, call.Args[0]); p == "net/http" && name == "ErrAbortHandler" {
+			return // the way to break off an answer
+		}
 		if text := leftmost(s.file, call.Args[0]); !strings.HasPrefix(text, "BUG: ") {
 			problems = append(problems, fmt.Sprintf(`%s: a panic whose text does not start with "BUG: "; return an error, or say what went wrong in our own code`, t.at(n)))
 		}

@@ -201,6 +201,7 @@ func TestSelfPanics(t *testing.T) {
 	runSelfTests(t, checkPanics,
 		file(`"BUG: text"`), file(`"BUG: " + err.Error()`), file(`fmt.Sprintf("BUG: %d", 1)`),
 		file(`"text"`, "x/a.go:3: a panic"), file(`err`, "a panic"), file(`fmt.Sprintf("%d", 1)`, "a panic"),
+		one("a handler aborts", "x/a.go", "package x\nimport \"net/http\"\nfunc f() { panic(http.ErrAbortHandler) }\n"),
 		one("tests are free", "x/a_test.go", "package x\nfunc f() { panic(1) }\n"))
 }
 
