@@ -17,8 +17,8 @@ func (h *hoarder) Apply(entries []Entry, _ []Result) error {
 	return nil
 }
 
-// TestOwnFramesAreNotUnpacked: the state machine gets the batch's bytes, which are never reused.
-// Only the compressed frame counts as queued.
+// TestOwnFramesAreNotUnpacked: the state machine gets the batch's bytes, which are never reused,
+// unless they are also the log's. Only the compressed frame counts as queued.
 func TestOwnFramesAreNotUnpacked(t *testing.T) {
 	sm, in := &hoarder{}, newTestIntake(t, IntakeConfig{})
 	a, err := NewApplier(sm, ApplierStart{Manual: true}, ApplierEvents{})
@@ -40,8 +40,9 @@ func TestOwnFramesAreNotUnpacked(t *testing.T) {
 		if a.Push(f, b); a.QueuedBytes() != want {
 			t.Errorf("%v: %d bytes are counted, want %d", c, a.QueuedBytes(), want)
 		}
-		if a.Pump(); &sm.datas[i][0] != own || a.QueuedBytes() != 0 {
-			t.Errorf("%v: the entry is a copy, or %d bytes remain", c, a.QueuedBytes())
+		a.Pump()
+		if copied := &sm.datas[i][0] != own; copied != (c == codec.CompressionNone) || a.QueuedBytes() != 0 {
+			t.Errorf("%v: the entry is a copy: %t; %d bytes remain", c, copied, a.QueuedBytes())
 		}
 	}
 	for i, data := range sm.datas {

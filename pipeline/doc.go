@@ -22,7 +22,8 @@
 //   - Stages pass batches: a stage that becomes free takes everything that is waiting. Only a
 //     leader may let the proposal queue collect more before it takes from it ([Intake.Await]).
 //   - [Intake.Propose] copies an entry's bytes once, into the buffer that becomes the frame. After
-//     that nothing is copied, encoded or allocated per entry.
+//     that nothing is encoded or allocated per entry. The state machine gets a copy of the frame's
+//     body, and callers get copies of its results.
 //   - The writes of a goroutine keep their order, unless [Proposal].Bulk lets later ones overtake
 //     them.
 //   - A call that is withdrawn or refused before its admission is never appended.
@@ -78,7 +79,7 @@
 //     admit.go: how calls are admitted; memory.go: its memory limit; forward.go: forwarded batches
 //   - helpers.go: compression on several cores; stage.go: tracing
 //   - commit.go and stream.go: the stages before the log and the transport
-//   - applier.go with unpacked.go: the queue of committed entries; apply.go and pace.go: applying
-//     them; cell.go and progress.go: publishing the applied index
+//   - applier.go with unpacked.go: the queue of committed entries; apply.go, copies.go and
+//     pace.go: applying them; cell.go and progress.go: publishing the applied index
 //   - capture.go with sessions.go, sync.go and try.go: snapshots; compare.go: comparing states
 package pipeline

@@ -22,11 +22,9 @@ type StateMachine interface {
 	// since the last snapshot again, or, without snapshots, the whole log; see also [OnDisk].
 	//
 	// results has the same length as entries, with the log ids filled in. Apply sets
-	// results[i].Data where an entry has an answer; from then on the bytes belong to the node and
-	// must not change.
+	// results[i].Data where an entry has an answer. The node copies those bytes when Apply returns.
 	//
-	// Both slices and the entries' data belong to the node: Apply must not change the data, and
-	// must copy whatever it keeps.
+	// The entries' data is a copy, which Apply may change or keep. The node reuses both slices.
 	//
 	// Apply must not call its node: writes, reads and Close wait for Apply.
 	//

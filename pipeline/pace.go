@@ -103,6 +103,10 @@ func (a *Applier) give(entries []Entry, results []Result) error {
 		if a.events.Took != nil {
 			a.events.Took(d)
 		}
+		// Without callers, results are read only until the next call.
+		if a.batch.awaited || n < len(entries) {
+			a.batch.takeResults(entries[:n], results[:n])
+		}
 		entries, results = entries[n:], results[n:]
 		a.batch.ran += n
 	}

@@ -36,14 +36,13 @@ func (a *Applier) Expect(b *Batch) {
 	a.unpacked.Add(size)
 }
 
-// take returns f, without compression if it is the batch's own frame, and the bytes that were
-// counted. The batch keeps no frame afterwards.
-func (o *ownFrame) take(f codec.Frame) (codec.Frame, int) {
+// moveTo gives an item its frame without compression, if that is the batch's own, and the bytes
+// that were counted. The batch keeps no frame afterwards.
+func (o *ownFrame) moveTo(item *applyItem) {
 	// The comparison is immediate if both are the same memory, as they usually are.
-	if bytes.Equal(f.Bytes(), o.packed.Bytes()) {
-		f = o.unpacked
+	if !o.packed.IsZero() && bytes.Equal(item.frame.Bytes(), o.packed.Bytes()) {
+		item.frame, item.private = o.unpacked, true
 	}
-	counted := o.counted
+	item.unpacked = o.counted
 	*o = ownFrame{}
-	return f, counted
 }
