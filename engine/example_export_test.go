@@ -8,12 +8,10 @@ import (
 	"io"
 	"log"
 	"path/filepath"
-
-	"github.com/millrace/millrace/engine"
 )
 
-// The export has every write that was answered before the call, whichever node makes it.
-func ExampleRaft_ExportLatest() {
+// A node without a quorum can still save what it has.
+func ExampleRaft_ExportStale() {
 	ctx := context.Background()
 	dir, remove := tempDir()
 	defer remove()
@@ -23,19 +21,12 @@ func ExampleRaft_ExportLatest() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	at, err := node.ExportLatest(ctx, filepath.Join(dir, "export"))
+	at, err := node.ExportStale(ctx, filepath.Join(dir, "export"))
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("includes the write:", at.Index >= result.LogID.Index)
-	state, err := engine.OpenExport(filepath.Join(dir, "export"))
-	if err != nil {
-		log.Fatal(err)
-	}
-	if err := state.Close(); err != nil {
-		log.Fatal(err)
-	}
-	// Output: includes the write: true
+	fmt.Println("includes what this node has applied:", at.Index >= result.LogID.Index)
+	// Output: includes what this node has applied: true
 }
 
 // An export may go over a connection. "tar x" makes a directory of it.

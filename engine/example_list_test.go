@@ -36,7 +36,7 @@ func TestWhatIsExportedHasAnExample(t *testing.T) {
 				if strings.HasPrefix(f.Name.Name, "Example") {
 					examples[f.Name.Name] = printed(file, f)
 				}
-			case f.Name.IsExported():
+			case f.Name.IsExported() && !strings.Contains(f.Doc.Text(), "Deprecated:"):
 				receiver := receiverOf(f)
 				x := function{"Example" + f.Name.Name, f.Name.Name}
 				if receiver != "" {

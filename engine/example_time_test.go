@@ -100,7 +100,7 @@ func ExampleImportWithoutTime() {
 		log.Fatal(err)
 	}
 	export := filepath.Join(dir, "export")
-	_, err := old.ExportLatest(ctx, export)
+	_, err := old.Export(ctx, export)
 	fmt.Println(err)
 
 	cfg := engine.Config{NodeID: 1, ClusterID: "lines-2", Dir: filepath.Join(dir, "new"), Listen: "127.0.0.1:0"}

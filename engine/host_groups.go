@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -265,7 +266,7 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 
 	// The program has not opened this member, so its logger, observers and timing callbacks are
 	// left out. Its events still reach the host's streams.
-	cfg.Logger = nil
+	cfg.Logger = slog.New(slog.DiscardHandler)
 	cfg.Observers = nil
 	cfg.Stages = nil
 	cfg.StageInterval = 0

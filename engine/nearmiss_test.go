@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/millrace/millrace/internal/logging"
 )
 
 // Parts of state machines, with right and wrong methods.
@@ -111,6 +109,27 @@ func (inBackground) StartSync() (func() (LogID, error), error) { return nil, nil
 func (startsWrongly) StartSync() func() error                  { return nil }
 func (startsOwnSync) StartSync()                               {}
 
+// State machines that hide what they wrap. A database has all methods of OnDisk except Apply.
+type (
+	database      struct{}
+	holdsDatabase struct {
+		applies
+		db *database
+	}
+	decorates    struct{ Snapshotter }
+	ticks        struct{ applies }
+	ticksWrongly struct{ applies }
+	hidesTicks   struct{ StateMachine }
+	ported       struct{ inMemoryMachine }
+)
+
+func (*database) Applied() (LogID, error) { return LogID{}, nil }
+func (*database) Sync() (LogID, error)    { return LogID{}, nil }
+func (ticks) Tick(Entry) error            { return nil }
+func (ticksWrongly) Tick(Entry)           {}
+func (ported) Applied() (uint64, error)   { return 0, nil }
+func (ported) Sync() error                { return nil }
+
 func TestNearMisses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -130,11 +149,19 @@ func TestNearMisses(t *testing.T) {
 		{sm: restoresWrongly{}, warned: "the log is never purged: Restore does not have the signature Restore(io.Reader) error"},
 		{sm: withoutSync{}, refusal: "there is no Sync() (engine.LogID, error)"},
 		{sm: withOwnMethods{}, entryTime: time.Second, warned: "Tick(engine.Entry) error"},
+		{sm: holdsDatabase{db: &database{}}, refusal: "it hides Applied() (engine.LogID, error) and Sync() (engine.LogID, error) of the *engine.database"},
+		{sm: &decorates{decorates{onDiskMachine{}}}, refusal: "of the engine.onDiskMachine that it wraps"},
+		{sm: decorates{inMemoryMachine{}}},
+		{sm: ported{}, refusal: "Applied does not have the signature"},
+		{sm: ticks{}, entryTime: time.Second},
+		{sm: ticksWrongly{}, entryTime: time.Second, refusal: "Tick does not have the signature"},
+		{sm: hidesTicks{ticks{}}, entryTime: time.Second, refusal: "it hides Tick(engine.Entry) error"},
+		{sm: hidesTicks{ticks{}}},
 		{sm: inBackground{}},
 		{sm: startsOwnSync{}},
 		{sm: embedsOnDisk{onDiskMachine{}}},
 		{sm: startsWrongly{}, warned: "writes wait for Sync at each snapshot: StartSync does not have the signature"},
-		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync of the engine.inBackground"},
+		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync() (func() (engine.LogID, error), error) of the engine.inBackground"},
 		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
 		{sm: estimatesWrongly{}, warned: "EstimateStateBytes() int64"},
 	} {
@@ -147,18 +174,6 @@ func TestNearMisses(t *testing.T) {
 		if (said.Len() > 0) != (c.warned != "") || !strings.Contains(said.String(), c.warned) {
 			t.Errorf("%T: logged %q, want %q", c.sm, &said, c.warned)
 		}
-	}
-}
-
-// TestNearMissWithoutALogger is seen in the default logger, which other tests must not use
-// meanwhile.
-func TestNearMissWithoutALogger(t *testing.T) {
-	var said bytes.Buffer
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&said, nil)))
-	cfg := Config{Logger: logging.Plain(nil).With("group", 1)}
-	if err := cfg.checkNearMisses(restoresWrongly{}, true); err != nil || !strings.Contains(said.String(), "does not implement Snapshotter") {
-		t.Errorf("%v; logged %q", err, &said)
 	}
 }
 

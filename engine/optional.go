@@ -1,7 +1,9 @@
 package engine
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -18,7 +20,9 @@ type part struct {
 	component Component // under which a near miss is logged
 	// adapted lists the types that programs wrap in order to implement the interface, which these
 	// types don't implement themselves.
-	adapted  []reflect.Type
+	adapted []reflect.Type
+	// also, if not nil, selects further types that count as wrapped.
+	also     func(reflect.Type) bool
 	features []feature
 }
 
@@ -73,7 +77,7 @@ func featureOf[I any](without string) feature {
 	return f
 }
 
-// warnOfPart logs one warning with all near misses of a log, a group's log or a transport. It
+// warnOfPart logs one line with all near misses of a log, a group's log or a transport. It
 // refuses none, because the node works without every optional method.
 func (c *Config) warnOfPart(p part, value any) {
 	if _, own := value.(*netio.TCP); own || value == nil {
@@ -82,22 +86,21 @@ func (c *Config) warnOfPart(p part, value any) {
 	t, wrapped := reflect.TypeOf(value), p.wrappedBy(reflect.ValueOf(value), wrapDepthMax)
 	var problems, hidden []string
 	var hiddenIn reflect.Type
-	logger := c.logger(p.component)
+	level := slog.LevelInfo
 	for _, f := range p.features {
 		inner := slices.IndexFunc(wrapped, f.offeredBy)
 		switch {
 		case t.Implements(f.is):
 		case f.offeredBy(t):
-			// The type has merely not opted in to the feature. That is not a mistake, so a program
-			// without a logger is not told.
+			// The type has merely not opted in to the feature.
 			problems = append(problems, f.missedBy(t).consequence())
 		case f.attemptedBy(t):
 			problems = append(problems, f.missedBy(t).consequence())
-			logger = c.urgentLogger(p.component)
+			level = slog.LevelWarn
 		case inner >= 0:
 			hidden = append(hidden, f.name)
 			hiddenIn = wrapped[inner]
-			logger = c.urgentLogger(p.component)
+			level = slog.LevelWarn
 		}
 	}
 	if len(hidden) > 0 {
@@ -105,7 +108,7 @@ func (c *Config) warnOfPart(p part, value any) {
 			"says what is lost without each", strings.Join(hidden, ", "), hiddenIn))
 	}
 	if len(problems) > 0 {
-		logger.Warn("a custom log or transport hides or nearly implements optional methods",
+		c.logger(p.component).Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods",
 			"type", t.String(), "error", strings.Join(problems, "; "))
 	}
 }
@@ -151,7 +154,7 @@ func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
 		switch {
 		case slices.Contains(p.adapted, t):
 			wrapped = append(wrapped, t)
-		case t.Implements(p.is):
+		case t.Implements(p.is) || (p.also != nil && p.also(t)):
 			if t.Kind() == reflect.Interface && !field.IsNil() {
 				field = field.Elem()
 			}

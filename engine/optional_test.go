@@ -226,16 +226,38 @@ func TestOptionalMethodsAtOpen(t *testing.T) {
 	}
 }
 
-// TestOptionalMethodsWithoutALogger is not parallel, since it replaces the default logger.
-func TestOptionalMethodsWithoutALogger(t *testing.T) {
+// TestWithoutALogger is not parallel, since it replaces the default logger.
+func TestWithoutALogger(t *testing.T) {
 	var said bytes.Buffer
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(&said, nil)))
-	cfg := Config{Logger: slog.New(slog.DiscardHandler)}
+	cfg := Config{Logger: plainLogger(nil)}
 	if cfg.warnOfPart(transportPart, struct{ *netio.TCP }{}); said.Len() > 0 {
 		t.Errorf("a wrapper that hides nothing: %s", &said)
 	}
 	if cfg.warnOfPart(transportPart, embedsTransport{&netio.TCP{}}); said.Len() == 0 {
 		t.Error("no warning of a wrapper that hides methods")
 	}
+
+	said.Reset()
+	node, err := Open(Config{NodeID: 1, ClusterID: "quiet", Log: MemoryLog(), Listen: "127.0.0.1:0"}, failsToApply{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := node.Initialize(t.Context(), codec.NewMembership(codec.SeveralLeadersPerTerm, Node{ID: 1})); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := node.WaitLeader(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = node.Propose(t.Context(), []byte("x")) // stops the node
+	<-node.Done()
+	_ = node.Close() // returns why it stopped
+	if !strings.Contains(said.String(), `level=ERROR msg="node stops"`) || strings.Contains(said.String(), "level=INFO") {
+		t.Errorf("want the error and no info, got:\n%s", &said)
+	}
 }
+
+type failsToApply struct{}
+
+func (failsToApply) Apply([]Entry, []Result) error { return errors.New("broken") }

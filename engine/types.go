@@ -36,9 +36,9 @@ type (
 	//     other goroutines, so the state needs a lock.
 	//   - Apply must not call its node. Writes, reads and Close wait for Apply, and so would wait
 	//     forever. Hand such work to another goroutine, and don't wait for it.
-	//   - Both slices and the entries' data belong to the node. Apply must not modify the data, and
-	//     must copy what it keeps after it returns. A result's data belongs to the node from then
-	//     on and must not change.
+	//   - The entries' data is a copy, which Apply may change. Data that it keeps holds on to the
+	//     memory of the whole batch, so copy what stays in the state. The node reuses both slices,
+	//     and copies the results' data when Apply returns.
 	//   - An error or a panic stops the node with a [StateMachineError], as it does every other
 	//     node that applies the same entry. Report invalid input in a result, and return an error
 	//     only if the state is no longer usable.
@@ -76,8 +76,9 @@ type (
 	// stops the node.
 	//
 	// A wrong signature would silently disable this or another optional interface, so [Open] warns
-	// about a method that nearly matches. If the type is clearly meant to be [OnDisk], Open returns
-	// a [ConfigError] that lists the signatures.
+	// about a method that nearly matches. It returns a [ConfigError] that lists the signatures if
+	// the state would be wrong: if the type is meant to be [OnDisk] or a [Ticker], or wraps one and
+	// hides its methods.
 	//
 	// A follower that applies more slowly than the cluster writes gets a snapshot instead of its
 	// backlog, but only if its log needs the space. This happens when the log exceeds
@@ -100,8 +101,9 @@ type (
 	//
 	//   - WriteTo writes the state as it was captured, whatever has been applied or restored since,
 	//     and returns the number of bytes. It runs on its own goroutine, at the same time as Apply
-	//     and as other sources. It must return errors from w unchanged, and flush any buffer
-	//     or compressor before it returns. The node warns if the count exceeds what w received.
+	//     and as other sources. It must return errors from w unchanged, and close a compressor or
+	//     an encoder before it returns. w is a *bufio.Writer, which the node flushes. The snapshot
+	//     fails if the count exceeds what w received, since the rest is then in some other buffer.
 	//   - Close releases the captured state. It is called once, on any goroutine, after WriteTo or
 	//     without it.
 	//
@@ -257,7 +259,7 @@ type (
 	//	type Entry struct {
 	//		ID   LogID
 	//		Kind EntryKind // EntryNormal for a proposal
-	//		Data []byte    // the proposal; must not be modified
+	//		Data []byte    // the proposal
 	//		Time time.Time // when the leader proposed it; see below
 	//	}
 	//
@@ -341,14 +343,12 @@ type (
 	//
 	// OffersReports is a marker, and is never called. It allows the engine to call the method that
 	// is listed with it, since a type may have one of that name for its own purposes. Embedding
-	// does not provide it. If only this marker is missing, the warning described below is logged
-	// only if [Config].Logger is set.
+	// does not provide it.
 	//
 	// A wrapper that embeds the interface has none of these methods, whatever it wraps. It must
-	// forward them, or embed the concrete type. [Open] and [OpenHost] log a warning, even without a
-	// [Config].Logger, if a type hides the methods of a value in one of its fields, has only some
-	// of the methods that are listed together, or has one with a different signature or a pointer
-	// receiver.
+	// forward them, or embed the concrete type. [Open] and [OpenHost] log a warning if a type hides
+	// the methods of a value in one of its fields, has only some of the methods that are listed
+	// together, or has one with a different signature or a pointer receiver.
 	Log = pipeline.Log
 
 	// GroupLog is one group's part of a [Log]. Its methods are called by one goroutine,

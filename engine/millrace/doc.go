@@ -39,7 +39,7 @@
 //	add, remove, replace   Raft.ChangeMembership, such as with AddVoter and Remove in one call
 //	transfer               Raft.TransferLeadership
 //	snapshot               Trigger.Snapshot, then Trigger.Purge
-//	backup                 Raft.ExportLatest or Raft.WriteExport
+//	backup                 Raft.Export or Raft.WriteExport
 //	restore                OpenExport, then Raft.Restore
 //	lift-floor             Trigger.LiftFloor
 //	examine                StoppedNode.Examine

@@ -25,7 +25,7 @@ func importCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import EXPORT... NEW --cluster NAME --id ID --members ID=HOST:PORT,...",
 		Short: "Make a new cluster from exports",
-		Long: `Make a node of a new cluster that begins with an export, made by "millrace backup", Raft.Export or Raft.ExportLatest. NEW must be empty or not exist. The
+		Long: `Make a node of a new cluster that begins with an export, made by "millrace backup" or Raft.Export. NEW must be empty or not exist. The
 export isn't changed. Don't initialize the new cluster: it already has its members. Its indexes continue after that of the export.
 
 For a host, name several exports, or a backup of all groups. Each state keeps the group in which it was exported, unless --group names another.

@@ -123,7 +123,7 @@ func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) (err error) {
 		Base: base, Sessions: snapshots.ClockAt(base.ID, s.Clock), Past: peers.RandomDigest(rand.Uint64()),
 	})
 	if err == nil {
-		err = snapshots.WriteState(source, base.ID.Index, w, snapshots.WarnOfCount(t.Urgent))
+		err = snapshots.WriteState(source, base.ID.Index, w)
 		if err == nil {
 			_, err = w.Commit()
 		}

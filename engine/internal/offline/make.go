@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,7 +24,6 @@ type Target struct {
 	Log       wal.Config      // its Dir is the data directory
 	Snapshots snapshot.Config // its Dir has a directory for each group
 	Apart     bool            // snapshots are not stored in the data directory
-	Urgent    *slog.Logger    // gets the warnings of [Target.Begin] about the state machine
 }
 
 // snapshots returns the configuration of a group's snapshots.

@@ -31,8 +31,6 @@ type Env struct {
 	// Tell receives each notice. Logger must not be nil.
 	Tell   func(event.Notice)
 	Logger *slog.Logger
-	// Urgent, unless nil, gets the warnings that even a program without a logger must see.
-	Urgent *slog.Logger
 	// Meters have timers of their own, so a simulation leaves them zero.
 	Meters Meters
 }

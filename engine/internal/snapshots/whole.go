@@ -1,59 +1,58 @@
 package snapshots
 
 import (
+	"bufio"
+	"fmt"
 	"io"
-	"log/slog"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline"
 )
 
-// WriteState writes a captured state, and turns a panic into an error.
-//
-// If WriteTo reports more bytes than it wrote, it has probably left the rest in a buffer, and warn
-// is called. That is no error, because a source that compresses may just count its input. A lower
-// count shows no loss.
-func WriteState(source pipeline.SnapshotSource, at codec.Index, to io.Writer, warn func(reported, written int64)) error {
-	out := &CountingWriter{To: to}
-	var reported int64
-	err := pipeline.Guard("WriteTo", at, at, func() (err error) {
-		reported, err = source.WriteTo(out)
+// stateBufferBytes is the size of the buffer that a source writes to. It is small, since a source
+// may hold a lock while a flush waits for the write rate.
+const stateBufferBytes = 32 << 10
+
+// WriteState writes a captured state whole, or fails. It turns a panic into an error.
+func WriteState(source pipeline.SnapshotSource, at codec.Index, to io.Writer) error {
+	return pipeline.Guard("WriteTo", at, at, func() error {
+		var reported int64
+		written, err := WriteFlushed(to, stateBufferBytes, func(w io.Writer) (err error) {
+			reported, err = source.WriteTo(w)
+			return err
+		})
+		// A lower count shows no loss.
+		if err == nil && reported > written {
+			return fmt.Errorf("it reported %d bytes, but wrote %d; want it to flush its buffers, and to count only what it passes to w",
+				reported, written)
+		}
 		return err
 	})
-	if err == nil && !out.failed && reported > out.Written {
-		warn(reported, out.Written)
-	}
-	return err
 }
 
-// WarnOfCount returns a function for [WriteState] that logs its warning.
-func WarnOfCount(log *slog.Logger) func(reported, written int64) {
-	return func(reported, written int64) {
-		log.Warn("the state machine's WriteTo reported more bytes than it wrote: if it does not flush, its snapshots lose the state",
-			"bytes", written, "reported", reported)
+// WriteFlushed calls write with a buffer in front of to, flushes that, and returns the number of
+// bytes that reached to. It fails if any write did, even if write ignored that.
+//
+// [bufio.NewWriter] returns its argument if that is a large enough [bufio.Writer]. So a function
+// that makes a buffer of its own gets this one, and loses nothing if it forgets to flush.
+func WriteFlushed(to io.Writer, bufferBytes int, write func(io.Writer) error) (int64, error) {
+	out := &countingWriter{to: to}
+	buffered := bufio.NewWriterSize(out, bufferBytes)
+	err := write(buffered)
+	if err == nil {
+		err = buffered.Flush()
 	}
+	return out.written, err
 }
 
-// warnOfCount warns once, since every later snapshot would repeat it.
-func (g *Group) warnOfCount(reported, written int64) {
-	if g.env.Urgent == nil {
-		return
-	}
-	if warned := g.miscounted.Swap(true); !warned {
-		WarnOfCount(g.env.Urgent)(reported, written)
-	}
+// countingWriter counts the bytes that it writes to another writer.
+type countingWriter struct {
+	to      io.Writer
+	written int64
 }
 
-// CountingWriter counts the bytes that it writes to another writer.
-type CountingWriter struct {
-	To      io.Writer
-	Written int64
-	failed  bool
-}
-
-func (c *CountingWriter) Write(p []byte) (int, error) {
-	n, err := c.To.Write(p)
-	c.Written += int64(n)
-	c.failed = c.failed || err != nil
+func (c *countingWriter) Write(p []byte) (int, error) {
+	n, err := c.to.Write(p)
+	c.written += int64(n)
 	return n, err
 }

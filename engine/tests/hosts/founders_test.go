@@ -66,7 +66,7 @@ func testFoundersWithoutIncarnations(t *testing.T) {
 		t.Errorf("%d warnings, want one from each of the two hosts", n)
 	}
 	export := t.TempDir()
-	f.must(testbed.Err(f.member(0, 2).ExportLatest(f.ctx, export)))
+	f.must(testbed.Err(f.member(0, 2).Export(f.ctx, export)))
 	f.stop(0)
 	f.stop(1)
 	f.must(os.RemoveAll(f.dir))

@@ -34,12 +34,12 @@ func (s haltingSource) WriteTo(w io.Writer) (int64, error) {
 	if _, err := s.SnapshotSource.WriteTo(&state); err != nil {
 		return 0, err
 	}
-	half, err := io.CopyN(w, &state, int64(state.Len()/2))
+	half, err := w.Write(state.Next(state.Len() / 2))
 	if err = errors.Join(err, <-s.goOn); err != nil {
-		return half, err
+		return int64(half), err
 	}
 	rest, err := state.WriteTo(w)
-	return half + rest, err
+	return int64(half) + rest, err
 }
 
 // withHaltingLeader starts node 1 with 100 KB of state and a purged log. Learners that are added

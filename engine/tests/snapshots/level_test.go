@@ -20,7 +20,7 @@ func TestNewClusterKeepsTheLevelOfItsTime(t *testing.T) {
 	})
 	testbed.Until(t, "level 3", func() bool { return node.Membership().Level == 3 })
 	testbed.Put(t, node, []byte("x"))
-	if _, err := node.ExportLatest(t.Context(), export); err != nil {
+	if _, err := node.Export(t.Context(), export); err != nil {
 		t.Fatal(err)
 	}
 	if err := node.Close(); err != nil {

@@ -17,7 +17,7 @@ func TestSnapshotThatWasNotReadAtTheStartIsVerifiedWhenUsed(t *testing.T) {
 	for name, use := range map[string]func(*testing.T, *testbed.Cluster, *testbed.RegisterDisk){
 		"export": func(t *testing.T, c *testbed.Cluster, _ *testbed.RegisterDisk) {
 			dir := filepath.Join(t.TempDir(), "export")
-			if _, err := c.Nodes[1].Export(t.Context(), dir); err != nil {
+			if _, err := c.Nodes[1].ExportStale(t.Context(), dir); err != nil {
 				t.Fatal(err)
 			}
 			export, err := engine.OpenExport(dir)

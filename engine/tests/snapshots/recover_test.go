@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -327,48 +326,4 @@ func testRecoverRefuses(t *testing.T) {
 		t.Error(err)
 	}
 	wants("a second time", engine.Recover(to, from, ""), fs.ErrExist)
-}
-
-// TestNodeWithoutLeaderSaysThatItMayLag: its results end with the entries that it knows to be
-// committed.
-func TestNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
-	testbed.Virtually(t, testNodeWithoutLeaderSaysThatItMayLag)
-}
-
-func testNodeWithoutLeaderSaysThatItMayLag(t *testing.T) {
-	lines := map[codec.NodeID]*testbed.LogLines{1: {}, 2: {}, 3: {}}
-	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
-		testbed.LongTimeouts(cfg)
-		cfg.Keep.Entries, cfg.NoLeaderRestore = 1000, true // the last one to be closed may have led
-		cfg.Logger = slog.New(slog.NewTextHandler(lines[cfg.NodeID], nil))
-	}})
-	c := testbed.Start(t, o)
-	c.Propose("x")
-	c.Agree(1)
-	const warning = "the result may be missing committed entries"
-	give := func(id codec.NodeID, dir string) {
-		if _, err := c.Nodes[id].Export(t.Context(), filepath.Join(t.TempDir(), dir)); err != nil {
-			t.Fatal(err)
-		}
-		for range 2 { // who polls gets one line
-			if entries, err := testbed.ReadAll(t.Context(), c.Nodes[id], 1, 0); err != nil || len(entries) == 0 {
-				t.Fatalf("%d entries, %v", len(entries), err)
-			}
-		}
-	}
-	leader := c.Leader().NodeID()
-	give(leader, "with the others")
-	for id := range c.Configs {
-		c.Close(id)
-	}
-	if n := lines[leader].Count(warning); n != 0 {
-		t.Errorf("a leader warns %d times", n)
-	}
-	c.Open(2)
-	c.Machines[2].Await(t, 1)
-	give(2, "alone")
-	c.Close(2)
-	if n := lines[2].Count(warning); n != 2 || lines[2].Count("call=Export index=") != 1 {
-		t.Errorf("alone it warns %d times, want once for Export and once for ReadLog", n)
-	}
 }

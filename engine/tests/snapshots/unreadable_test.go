@@ -1,10 +1,7 @@
 package snapshots
 
 import (
-	"bufio"
 	"errors"
-	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -94,43 +91,4 @@ func testDeletedFolderIsCreatedAgain(t *testing.T) {
 	c.Propose("a")
 	_, _ = c.Leader().Trigger().Snapshot(t.Context()) // this one finds out
 	c.Snapshot(1)
-}
-
-// buffering is a state machine that writes its snapshots through a buffer.
-type buffering struct {
-	*testbed.Blob
-	flushes bool
-}
-
-func (b buffering) Snapshot() (engine.SnapshotSource, error) { return b, nil }
-
-func (b buffering) Close() error { return nil }
-
-func (b buffering) WriteTo(w io.Writer) (int64, error) {
-	out := bufio.NewWriter(w)
-	n, err := out.WriteString("state")
-	if b.flushes {
-		err = out.Flush()
-	}
-	return int64(n), err
-}
-
-// TestMissingFlushIsReported once, and without a logger. It can't be parallel, since it replaces
-// the default logger.
-func TestMissingFlushIsReported(t *testing.T) {
-	defer slog.SetDefault(slog.Default())
-	for flushes, want := range map[bool]int{true: 0, false: 1} {
-		var lines testbed.LogLines
-		slog.SetDefault(slog.New(slog.NewTextHandler(&lines, nil)))
-		node := testbed.OpenAlone(t, buffering{new(testbed.Blob), flushes}, func(cfg *engine.Config) { cfg.Logger = nil })
-		for range 2 {
-			testbed.Put(t, node, []byte("a"))
-			if _, err := node.Trigger().Snapshot(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := lines.Count("reported more bytes than it wrote"); got != want {
-			t.Errorf("with a flush %t: %d warnings, want %d", flushes, got, want)
-		}
-	}
 }

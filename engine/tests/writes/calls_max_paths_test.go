@@ -126,11 +126,11 @@ func TestLeaseReadCountsOnlyIfItWaitsAndThenOnce(t *testing.T) {
 	})
 }
 
-func TestCallsMaxSparesExportLatest(t *testing.T) {
+func TestCallsMaxSparesExport(t *testing.T) {
 	withOneCall(t, func(t *testing.T, c *testbed.Cluster) {
 		_, r := c.Follower()
 		defer occupy(t, r)()
-		if _, err := r.ExportLatest(t.Context(), filepath.Join(t.TempDir(), "export")); err != nil {
+		if _, err := r.Export(t.Context(), filepath.Join(t.TempDir(), "export")); err != nil {
 			t.Error(err)
 		}
 	})

@@ -126,6 +126,8 @@ func cutOffCalls(leader *engine.Raft, s *engine.Session, serial uint64, lead eng
 		{"Raft.Barrier", func(ctx context.Context) error { return testbed.Err(leader.Barrier(ctx)) }, "waiting for the barrier to be applied"},
 		{"Raft.ReadIndex", func(ctx context.Context) error { return testbed.Err(leader.ReadIndex(ctx)) }, quorum},
 		{"Raft.EnsureLinearizable", func(ctx context.Context) error { return testbed.Err(leader.EnsureLinearizable(ctx)) }, quorum},
+		{"Raft.Export", func(ctx context.Context) error { return testbed.Err(leader.Export(ctx, "never made")) }, quorum},
+		//lint:ignore SA1019 it must go on working
 		{"Raft.ExportLatest", func(ctx context.Context) error { return testbed.Err(leader.ExportLatest(ctx, "never made")) }, quorum},
 		{"Raft.WriteExport", func(ctx context.Context) error { return testbed.Err(leader.WriteExport(ctx, io.Discard)) }, quorum},
 		{"Raft.ReadStale", func(ctx context.Context) error { return testbed.Err(leader.ReadStale(ctx, 0)) }, quorum},
@@ -149,7 +151,7 @@ func heldUpCalls(t *testing.T, r *engine.Raft) []waiting {
 		{"Raft.Inspect", func(ctx context.Context) error { return r.Inspect(ctx, func(*engine.View) {}) }, "waiting for the node to finish a step"},
 		{"Raft.Initialize", func(ctx context.Context) error { return r.Initialize(ctx, m) }, "waiting for the first membership to be durable"},
 		{"Raft.Restore", func(ctx context.Context) error { return testbed.Err(r.Restore(ctx, bytes.NewReader(nil))) }, "waiting for the restore to begin"},
-		{"Raft.Export", func(ctx context.Context) error { return testbed.Err(r.Export(ctx, filepath.Join(dir, "new"))) }, "waiting for a snapshot to be taken"},
+		{"Raft.ExportStale", func(ctx context.Context) error { return testbed.Err(r.ExportStale(ctx, filepath.Join(dir, "new"))) }, "waiting for a snapshot to be taken"},
 		{"Raft.ReadLog", func(ctx context.Context) error { return testbed.Err(testbed.ReadAll(ctx, r, 1, 0)) }, "reading the log"},
 		{"Trigger.Snapshot", func(ctx context.Context) error { return testbed.Err(r.Trigger().Snapshot(ctx)) }, "waiting for a snapshot to be taken"},
 		{"Trigger.Purge", func(ctx context.Context) error { return r.Trigger().Purge(ctx, 1) }, "waiting for the log to be purged"},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
@@ -74,9 +75,14 @@ func testReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {
 		t.Fatal(err)
 	}
 	testbed.Until(t, "the leader to append it", func() bool { return leader.Metrics().Last.Index == before+1 })
-	entries, err := testbed.ReadAll(t.Context(), leader, 1, before+1)
-	if err != nil || len(entries) != int(leader.Metrics().Commit) || string(entries[len(entries)-1].Data) == "alone" {
-		t.Fatalf("%d entries, %v; %d are committed", len(entries), err, leader.Metrics().Commit)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if entries, err := testbed.ReadAll(ctx, leader, 1, before+1); err == nil || len(entries) > 0 {
+		t.Errorf("up to the uncommitted entry: %d entries, %v", len(entries), err)
+	}
+	entries, err := testbed.ReadAll(t.Context(), leader, 1, leader.Metrics().Commit)
+	if err != nil || len(entries) != int(before) {
+		t.Fatalf("%d entries, %v; %d are committed", len(entries), err, before)
 	}
 	c.Net.HealAll()
 	<-lost // with a result, or unknown where the leader changed

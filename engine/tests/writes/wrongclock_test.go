@@ -153,7 +153,7 @@ func TestWayBackFromATimeFarAhead(t *testing.T) {
 		if got := q.newest(); (got.Sub(began) - ahead).Abs() > time.Hour {
 			t.Fatalf("before export %s: at %v the time is %v, want it %v ahead", export, began, got, ahead)
 		}
-		must(testbed.Err(r.ExportLatest(t.Context(), filepath.Join(dir, export))))
+		must(testbed.Err(r.Export(t.Context(), filepath.Join(dir, export))))
 		return q
 	}
 	nothing := func(*engine.Raft) {}
