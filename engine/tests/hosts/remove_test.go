@@ -335,7 +335,7 @@ func testLostGroupReturnsUnderANewNumber(t *testing.T) {
 		}
 	}
 	dir := filepath.Join(h.Dir, "export")
-	if _, err := old[0].Export(h.Context(), dir); err != nil {
+	if _, err := old[0].ExportStale(h.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	state, err := engine.OpenExport(dir)
