@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"time"
 
@@ -32,6 +33,7 @@ func openNode(c peers.NodeConfig) (*node, error) {
 	n := &node{machine: &machine{DB: db, checker: c.Machine.Machine}}
 	cfg := engine.Config{
 		NodeID: c.ID, ClusterID: "benchmark", Listen: c.Listen, Advertise: c.Members[c.ID], EntryTime: time.Second,
+		Logger:   slog.New(slog.DiscardHandler),
 		Insecure: true, // the suite has refused addresses beyond loopback, unless it was given --insecure
 	}
 	err = target.OpenLog(&cfg, setting.StoreWAL, filepath.Join(c.Dir, "log"), "")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"log/slog"
 	"net"
 	"net/rpc"
 	"os"
@@ -64,6 +65,7 @@ func openNode(c nodeConfig) (none child.Service, err error) {
 	cfg := engine.Config{
 		ClusterID: "large", NodeID: c.ID, Dir: filepath.Join(c.Dir, "raft"), Listen: c.Address,
 		SnapshotBytesPerSecond: c.SendRate, Switches: engine.Switches{NoElections: c.ID != leaderID},
+		Logger: slog.New(slog.DiscardHandler),
 	}
 	if c.Fill {
 		r, w := io.Pipe()
