@@ -122,7 +122,7 @@ func (a *agent) serve(signalled context.Context, launchers net.Listener) error {
 func (a *agent) do(t *task) (r reply, err error) {
 	switch t.Op {
 	case opDescribe:
-		r.Machine, r.Data = result.ThisMachine(dataDir), bootID()
+		r.Machine, r.Data = result.ThisMachine(dataDir), coresID()
 	case opPut:
 		err = writePrograms(t.Files)
 	case opGet:

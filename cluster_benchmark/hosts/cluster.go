@@ -30,7 +30,7 @@ type host struct {
 
 	// These are set by [Cluster.Survey], and the times again in each round.
 	machine   result.Machine
-	bootID    string
+	coresID   string
 	ports     int           // in use, from Port on
 	roundTrip time.Duration // from the first host
 	sync      time.Duration

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"fmt"
 	"os"
 	"runtime"
 	"time"
@@ -41,14 +42,18 @@ func (a *agent) load() load {
 	return load{Seconds: seconds, Busy: *all.Others * seconds, Own: (now.own - before.own).Seconds(), Stolen: all.Stolen}
 }
 
-// bootID is the same for hosts that share a kernel, such as containers. It is empty if unknown.
-func bootID() []byte {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // only Linux has it
-	return id
+// coresID is the same for hosts that share a kernel and its cores, as containers may. It is empty
+// if unknown.
+func coresID() []byte {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil { // only Linux has it
+		return nil
+	}
+	return fmt.Append(boot, result.OwnCores())
 }
 
 // others returns the cores that other programs kept busy on a host, given the replies of all to
-// opLoad; nil if unknown. Hosts that share a kernel see each other's nodes, which are no such
+// opLoad; nil if unknown. Hosts that share their cores see each other's nodes, which are no such
 // programs.
 func (c *Cluster) others(at int, replies []reply) *float64 {
 	here := replies[at].Load
@@ -57,7 +62,7 @@ func (c *Cluster) others(at int, replies []reply) *float64 {
 	}
 	busy := here.Busy
 	for i, h := range c.hosts {
-		if i == at || (h.bootID != "" && h.bootID == c.hosts[at].bootID) {
+		if i == at || (h.coresID != "" && h.coresID == c.hosts[at].coresID) {
 			busy -= replies[i].Load.Own
 		}
 	}

@@ -191,8 +191,10 @@ func (c *Cluster) collect(line []byte, placed []*host, profiles profile.Files) (
 		n.Host, n.Address = h.Name, h.address(1)
 		n.Machine = h.machine
 		n.RoundTrip, n.Sync = micros(h.roundTrip), micros(h.sync)
-		if err == nil {
-			at, worst := slices.Index(c.hosts, h), one.Disturbance
+		if at := slices.Index(c.hosts, h); err != nil || loads[at].Load.Seconds == 0 {
+			one.LoadUnknown = true
+		} else {
+			worst := one.Disturbance
 			n.Stolen, n.Others = &loads[at].Load.Stolen, c.others(at, loads)
 			worst.Stolen = max(worst.Stolen, *n.Stolen)
 			if n.Others != nil && (worst.Others == nil || *n.Others > *worst.Others) {

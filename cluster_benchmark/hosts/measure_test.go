@@ -18,7 +18,7 @@ func TestOtherProgramsAreNotTheRunsNodes(t *testing.T) {
 		first, second string
 		want          float64
 	}{{"x", "y", 1}, {"", "", 1}, {"x", "x", 0}} {
-		cluster := Cluster{hosts: []*host{{bootID: c.first}, {bootID: c.second}, {}}}
+		cluster := Cluster{hosts: []*host{{coresID: c.first}, {coresID: c.second}, {}}}
 		if got := *cluster.others(1, replies); got != c.want || cluster.others(2, replies) != nil {
 			t.Errorf("kernels %q and %q: %v cores, want %v, and none without a reading", c.first, c.second, got, c.want)
 		}

@@ -27,7 +27,7 @@ func (c *Cluster) Survey(ctx context.Context, scenarios []setting.Scenario) erro
 		return err
 	}
 	for i, h := range c.hosts {
-		h.machine, h.bootID = described[i].Machine, string(described[i].Data)
+		h.machine, h.coresID = described[i].Machine, string(described[i].Data)
 	}
 	return c.probe(ctx)
 }

@@ -73,8 +73,17 @@ func TestProcessorShareIsOfTheTightestLimit(t *testing.T) {
 		node := result.Node{Machine: result.Machine{Cores: 16}, CPU: new(2.0)}
 		r := result.Result{Machine: node.Machine, Counted: 1, CPU: 5, NodeDetails: []result.Node{node, node}}
 		change(&r)
-		if got := processorShare(&r, 1); got != want {
+		if got := processorShare(&r, 1, 4); got != want {
 			t.Errorf("%g, want %g", got, want)
 		}
+	}
+}
+
+func TestNodesOnOtherCoresDontFillThoseOfPinnedClients(t *testing.T) {
+	node := result.Node{Address: "127.0.0.1:1", Machine: result.Machine{Cores: 8}, CPU: new(0.9)}
+	r := result.Result{Machine: result.Machine{Cores: 1}, Counted: 1, NodeDetails: []result.Node{node, node}}
+	r.Connect = true
+	if got := processorShare(&r, 0.2, 8); got != 0.25 {
+		t.Errorf("%g of the processors are in use, want 2 of 8", got)
 	}
 }

@@ -78,7 +78,7 @@ func (c Command) measure(ctx context.Context, q Request, say func(string), extra
 		one, err := c.read(line, q)
 		if one != nil && one.Disturbance == nil { // a program in another language leaves it to who started it
 			used := state.UserTime() + state.SystemTime()
-			one.Disturbance = result.ReadMachineTime(q.AwakeProcess).Since(before, used.Seconds(), runtime.NumCPU())
+			one.SetDisturbance(result.ReadMachineTime(q.AwakeProcess).Since(before, used.Seconds(), runtime.NumCPU()))
 		}
 		return one, err
 	case state.ExitCode() == exitRefused && !isPanic(last): // the Go runtime exits with the same code

@@ -256,7 +256,7 @@ func (j *Job) observe(ctx context.Context, begun *load.Run, t target.Target, one
 	one.CPU = used.CPU + counted.CPU
 	one.ThreadWaits = used.Waits.Add(counted.Waits)
 	recordNodes(one, before.nodes, after.nodes)
-	one.Disturbance = after.machine.Since(before.machine, one.CPU, runtime.NumCPU())
+	one.SetDisturbance(after.machine.Since(before.machine, one.CPU, runtime.NumCPU()))
 	if one.Disturbance != nil && one.Connect {
 		one.Disturbance.Others = nil // the nodes' processor time may be that of other machines
 	}

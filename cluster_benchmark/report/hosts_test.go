@@ -47,3 +47,13 @@ func TestWithheldP99AppearsNowhere(t *testing.T) {
 		}
 	}
 }
+
+func TestLogsInMemoryDontPassForDurable(t *testing.T) {
+	for filesystem, want := range map[string]bool{"tmpfs": true, "ext4": false} {
+		r := plantedRun(t, "few clients")
+		r.Machine.Filesystem, r.SyncTime = filesystem, 0
+		if got := sayingsOf(noteWarnings, r); strings.Contains(got, "use --out") != want {
+			t.Errorf("%s: %q, want a warning: %t", filesystem, got, want)
+		}
+	}
+}

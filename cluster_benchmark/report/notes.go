@@ -133,6 +133,13 @@ func roundWarnings(results []result.Result) (all []roundWarning) {
 		if r.Disturbed != "" {
 			say("Warning: other work on the machine disturbed these runs, and another run may differ", round, r.Disturbed, coresLost(r))
 		}
+		if r.LoadUnknown {
+			say("Warning: the system does not report its load, so other work may have disturbed these runs", "", run, 0)
+		}
+		if r.Store == setting.StoreWAL && r.SyncTime == 0 && !r.Hosts && !r.Connect && r.Machine.IsInMemory() {
+			say("Warning: the logs were in tmpfs or ramfs, where a sync reaches no disk, so no write was durable",
+				"", "use --out with a directory on the disk to be measured", 0)
+		}
 		if r.Compression != "" && r.Content == "" && r.Workload == "" && r.Payload > 0 {
 			say("Warning: each client repeats its random payload, which compresses far better than real data, or not at all",
 				"", "use --content json to measure --compression", 0)

@@ -2,14 +2,17 @@ package result
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/shirou/gopsutil/v4/cpu"
 )
 
 func TestMachineTime(t *testing.T) {
 	now := time.Now()
-	before, after := &MachineTime{now, 100, 5}, &MachineTime{now.Add(10 * time.Second), 118, 7}
+	before, after := &MachineTime{now, 100, 0, 5, 2}, &MachineTime{now.Add(10 * time.Second), 118, 0, 7, 2}
 	// 18 s were busy, 12 of them due to the measurement; 2 of 20 s were stolen.
 	d := after.Since(before, 12, 2)
 	if d == nil || math.Abs(d.Stolen-0.1) > 1e-9 || d.Others == nil || math.Abs(*d.Others-0.6) > 1e-9 {
@@ -20,6 +23,38 @@ func TestMachineTime(t *testing.T) {
 	}
 	if after.Since(nil, 1, 2) != nil || (*MachineTime)(nil).Since(before, 1, 2) != nil {
 		t.Error("a disturbance without a reading")
+	}
+}
+
+func TestOnlyOwnCoresCount(t *testing.T) {
+	all := []cpu.TimesStat{{CPU: "cpu0", User: 1, Steal: 10}, {CPU: "cpu1", User: 2, Steal: 20}, {CPU: "cpu3", System: 4, Steal: 40}}
+	for name, c := range map[string]struct {
+		own  []int
+		busy float64 // 0 for unknown
+	}{
+		"no restriction":            {nil, 7},
+		"one core":                  {[]int{1}, 2},
+		"beyond an offline core":    {[]int{0, 3}, 5},
+		"renumbered by a container": {[]int{8, 9, 10}, 7},
+		"a core that is not listed": {[]int{1, 2}, 0},
+	} {
+		sum := sumCores(slices.Clone(all), c.own)
+		if (sum == nil) != (c.busy == 0) || (sum != nil && (sum.busy != c.busy || sum.stolen != 10*c.busy)) {
+			t.Errorf("%s: %+v, want %v s busy", name, sum, c.busy)
+		}
+	}
+}
+
+func TestSandboxIsNoQuietMachine(t *testing.T) {
+	for name, cores := range map[string][]cpu.TimesStat{"no cores": nil, "zeros": {{CPU: "cpu0"}}, "constants": {{CPU: "cpu0", User: 5, Idle: 7}}} {
+		before, after := sumCores(cores, nil), sumCores(cores, nil)
+		if after != nil {
+			after.at = before.at.Add(time.Second)
+		}
+		var r Result
+		if r.SetDisturbance(after.Since(before, 0, 1)); r.Disturbance != nil || !r.LoadUnknown {
+			t.Errorf("%s: %+v, want an unknown load", name, r.Disturbance)
+		}
 	}
 }
 
