@@ -8,7 +8,6 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/awake"
 	"github.com/millrace/millrace/cluster_benchmark/chaos"
@@ -40,6 +39,7 @@ func main() {
 // execute runs a command line and returns the exit code.
 func execute(args []string, stdout, stderr io.Writer) int {
 	out := &checkedWriter{to: stdout}
+	stderr = plainWriter{stderr}
 	root := rootCommand(out, stderr)
 	root.SetArgs(chooseHelp(root, bareStages(args)))
 	err := root.Execute()
@@ -48,7 +48,7 @@ func execute(args []string, stdout, stderr io.Writer) int {
 		err = errors.Join(err, fmt.Errorf("standard output: %w", out.err))
 	}
 	if err != nil && err != errInterrupted { // which alone says nothing new
-		fmt.Fprintln(stderr, strings.Map(plain, err.Error()))
+		fmt.Fprintln(stderr, err)
 	}
 	return exitCode(err)
 }
@@ -114,7 +114,7 @@ func serve(args []string, in io.Reader, stdout, stderr io.Writer) (code int, is 
 		return 0, false
 	}
 	if err != nil {
-		fmt.Fprintln(stderr, err)
+		fmt.Fprintln(plainWriter{stderr}, err)
 		return exitFailed, true
 	}
 	return exitOK, true

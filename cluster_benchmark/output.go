@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"golang.org/x/term"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/measure"
 	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
 )
 
@@ -163,7 +163,7 @@ func (o *output) close() error {
 
 // progress returns the live line, if there is a terminal that supports it.
 func (o *output) progress() *measure.Progress {
-	f, ok := o.stderr.(*os.File)
+	f, ok := fileOf(o.stderr)
 	if !ok || o.quiet || isDumb() || !term.IsTerminal(int(f.Fd())) {
 		return &measure.Progress{}
 	}
@@ -192,7 +192,7 @@ func (w *checkedWriter) Write(data []byte) (int, error) {
 	if w.err != nil {
 		return 0, w.err
 	}
-	if _, w.err = w.to.Write(bytes.Map(plain, data)); w.err != nil {
+	if _, w.err = w.to.Write(bytes.Map(setting.PlainRune, data)); w.err != nil {
 		return 0, w.err
 	}
 	return len(data), nil
@@ -214,21 +214,35 @@ func (w *checkedWriter) Columns() int {
 	if !w.isTerminal() {
 		return columnsUnlimited
 	}
-	if columns, _, err := term.GetSize(int(w.to.(*os.File).Fd())); err == nil && columns > 0 {
+	f, _ := fileOf(w.to)
+	if columns, _, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
 		return columns
 	}
 	return columnsDefault
 }
 
 func (w *checkedWriter) isTerminal() bool {
-	f, ok := w.to.(*os.File)
+	f, ok := fileOf(w.to)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// plain replaces control codes but for ends of lines and tabs.
-func plain(r rune) rune {
-	if unicode.IsControl(r) && r != '\n' && r != '\t' {
-		return unicode.ReplacementChar
+// plainWriter keeps control codes from standard error. Unlike a [checkedWriter] it has no state, so
+// goroutines may share it.
+type plainWriter struct{ to io.Writer }
+
+// Write implements [io.Writer].
+func (w plainWriter) Write(data []byte) (int, error) {
+	if _, err := w.to.Write(bytes.Map(setting.PlainRune, data)); err != nil {
+		return 0, err
 	}
-	return r
+	return len(data), nil
+}
+
+// fileOf returns the file that a stream writes to.
+func fileOf(w io.Writer) (*os.File, bool) {
+	if plain, ok := w.(plainWriter); ok {
+		w = plain.to
+	}
+	f, ok := w.(*os.File)
+	return f, ok
 }

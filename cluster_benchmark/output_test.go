@@ -346,3 +346,23 @@ func TestLimitAndCSV(t *testing.T) {
 		t.Errorf("two for standard output: exit code %d, %q, want %q", code, stderr, want)
 	}
 }
+
+func TestTimelinesOfOneSecondAreAllKept(t *testing.T) {
+	t.Parallel()
+	stem, pages := filepath.Join(t.TempDir(), "chaos"), map[string]string{}
+	for _, page := range []string{"first", "second"} {
+		name, err := writeTimeline(stem, func(w io.Writer) error {
+			_, err := io.WriteString(w, page)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages[page] = name
+	}
+	for want, name := range pages {
+		if got, err := os.ReadFile(name); string(got) != want {
+			t.Errorf("%s has %q (%v), want %q", name, got, err, want)
+		}
+	}
+}

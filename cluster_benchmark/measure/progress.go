@@ -25,6 +25,7 @@ const redraw = 200 * time.Millisecond
 // Say shows a text until the next one. It is cut before the last column of the terminal, because a
 // wrapped line can't be erased.
 func (p *Progress) Say(text string) {
+	text = setting.PlainLine(text)
 	switch {
 	case p.w == nil:
 	case p.columns != nil:

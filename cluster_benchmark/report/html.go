@@ -1,9 +1,12 @@
 package report
 
 import (
+	"bytes"
 	"embed"
 	"html/template"
 	"io"
+
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 //go:embed assets
@@ -46,10 +49,15 @@ type Page struct {
 
 // Write renders the page to w. It only fails if w does.
 func (p *Page) Write(w io.Writer) error {
-	if _, err := io.WriteString(w, Mark); err != nil {
+	page := bytes.NewBufferString(Mark)
+	if err := pageTemplate.Execute(page, p); err != nil {
 		return err
 	}
-	return pageTemplate.Execute(w, p)
+	// The template escapes markup, but not control codes. A checkout on Windows may have CRLF in the
+	// assets.
+	text := bytes.ReplaceAll(page.Bytes(), []byte("\r\n"), []byte("\n"))
+	_, err := w.Write(bytes.Map(setting.PlainRune, text))
+	return err
 }
 
 // Saying is a message about a run, or about one of several result files.

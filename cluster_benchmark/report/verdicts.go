@@ -1,15 +1,17 @@
 package report
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
 // Verdicts is a comparison with the outcomes of its gates, for pull requests and programs.
@@ -103,15 +105,19 @@ func markdownTable(w io.Writer, t *Table) {
 	}
 }
 
+// autolinks matches the start of what GitHub turns into a mention, a link or an emoji even if it is
+// escaped. A mention would notify a stranger each time that a bot posts the verdicts.
+var autolinks = regexp.MustCompile(`(?i)@|#\d|\bGH-\d|://|\bwww\.|:[a-z+][\w+-]*:`)
+
 // markdown escapes text, which may come from somebody else's results, and keeps it on one line.
 func markdown(text string) string {
+	text = autolinks.ReplaceAllStringFunc(setting.PlainLine(text), func(start string) string {
+		return start[:1] + "\u200b" + start[1:] // a space without width
+	})
 	var escaped strings.Builder
 	for _, r := range text {
 		if strings.ContainsRune("\\`*_[]<>|~&#$", r) {
 			escaped.WriteByte('\\')
-		}
-		if unicode.IsControl(r) {
-			r = ' '
 		}
 		escaped.WriteRune(r)
 	}
@@ -212,10 +218,15 @@ func (v *Verdicts) WriteJSON(w io.Writer) error {
 			}
 		}
 	}
-	encoder := json.NewEncoder(w)
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
 	encoder.SetIndent("", "  ")
 	encoder.SetEscapeHTML(false)
-	return encoder.Encode(all)
+	if err := encoder.Encode(all); err != nil {
+		return err
+	}
+	_, err := w.Write(bytes.Map(setting.PlainRune, text.Bytes())) // JSON escapes only the first 32 control codes
+	return err
 }
 
 func newJSONVerdict(c *Case, f *Figure, i int) jsonVerdict {

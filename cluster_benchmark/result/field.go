@@ -121,7 +121,7 @@ func (r *Result) text(name string) string {
 	case float64:
 		return number(value)
 	}
-	return fmt.Sprint(v.Interface())
+	return setting.Plain(fmt.Sprint(v.Interface()))
 }
 
 // fields has the fields of each type of struct by their names in JSON.
@@ -287,7 +287,8 @@ func csvLines(all []string, results []Result) [][]string {
 // cell puts an apostrophe before text that a spreadsheet would read as a formula, as a user would
 // type it.
 func cell(text string) string {
-	if text == "" || !strings.Contains("=+-@", text[:1]) {
+	start := strings.TrimSpace(text) // some spreadsheets skip white space
+	if start == "" || !strings.Contains("=+-@", start[:1]) {
 		return text
 	}
 	if _, err := strconv.ParseFloat(text, 64); err == nil {

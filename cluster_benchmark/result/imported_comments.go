@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/internal/brief"
 )
 
@@ -32,21 +33,56 @@ var commentForms = []struct {
 	{regexp.MustCompile(`(?i)#\s*values per request\s*:`), batchComment, "# values per request: 64"},
 }
 
-// readComments returns the faults that a file states, and describes its unreadable comments.
-func readComments(lines []string) (faults []Event, unread []string) {
+// ignoredMax bounds the ignored comments that get a warning each.
+const ignoredMax = 10
+
+// ignoredComments counts the comments that could not be read or placed, and describes the first.
+type ignoredComments struct {
+	n     int
+	first []string
+}
+
+func (c *ignoredComments) add(describe func() string) {
+	if c.n++; c.n <= ignoredMax {
+		c.first = append(slices.Clip(c.first), describe()) // the tags of a file share the first ones
+	}
+}
+
+func (c *ignoredComments) warnings() []string {
+	if c.n <= ignoredMax {
+		return c.first
+	}
+	return append(slices.Clip(c.first), "the same goes for "+setting.Plural(c.n-ignoredMax, "more comment"))
+}
+
+// readComments returns the faults that a file states, on the clock of its runs, and its unreadable
+// comments.
+func readComments(lines []string, runs logRuns) (faults []Event, unread ignoredComments, problem *setting.FileError) {
 	for at, line := range lines {
+		if !strings.Contains(line, "#") {
+			continue
+		}
 		if fault, ok := parseFault(line); ok {
+			if len(faults) == faultsMax {
+				return nil, unread, problemAt(at, "more than %s, want fewer in one file", setting.Plural(faultsMax, "fault"))
+			}
+			fault.At += runs.shiftAt(at)
 			faults = append(faults, fault)
 			continue
 		}
 		for _, form := range commentForms {
-			if strings.Contains(line, "#") && form.start.MatchString(line) && !form.whole.MatchString(line) {
-				unread = append(unread, fmt.Sprintf("line %d is %s, want a line such as %q",
-					at+1, brief.Quote(strings.TrimSpace(line)), form.example))
+			if form.start.MatchString(line) && !form.whole.MatchString(line) {
+				unread.add(func() string {
+					return fmt.Sprintf("line %d is %s, want a line such as %q", at+1, brief.Quote(strings.TrimSpace(line)), form.example)
+				})
 			}
 		}
 	}
-	return faults, unread
+	return faults, unread, nil
+}
+
+func isFault(line string) bool {
+	return strings.Contains(line, "fault: at ") && faultComment.MatchString(line)
 }
 
 // parseFault returns the fault that a line states.
@@ -61,8 +97,9 @@ func parseFault(line string) (fault Event, ok bool) {
 }
 
 // placeFaults gives a result the parts of the faults that lie within its series, in order and on
-// its clock. It notes the other faults as ignored.
+// its clock. It notes the other faults as ignored, after the unreadable comments.
 func (h *Histogram) placeFaults(r *Result) {
+	ignored := h.unread
 	for _, f := range h.faults {
 		why := "the file has no intervals that follow one another"
 		if len(r.Series) > 0 {
@@ -73,21 +110,31 @@ func (h *Histogram) placeFaults(r *Result) {
 			}
 			why = fmt.Sprintf("the intervals reach from %.3f s to %.3f s", origin, origin+r.Duration)
 		}
-		r.Ignored = append(r.Ignored, fmt.Sprintf("the fault %s is at %s s, but %s", brief.Quote(f.Kind), number(f.At), why))
+		ignored.add(func() string {
+			return fmt.Sprintf("the fault %s is at %s s, but %s", brief.Quote(f.Kind), number(f.At), why)
+		})
 	}
+	r.Ignored = ignored.warnings()
 	slices.SortStableFunc(r.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
 }
 
-// findBatch sets the number of values per request, if the lines state one above 1. Of joined files,
-// the largest counts, so that their requests are never overestimated.
-func (h *Histogram) findBatch(lines []string) {
-	stated := statedNumbers(lines, batchComment)
+// batches has the most values per request that a file states, in a comment that any program may
+// write and in the suite's own. Of joined files, the largest counts, so that their requests are
+// never overestimated.
+type batches struct{ general, suite float64 }
+
+func readBatches(lines []string) batches {
+	most := func(pattern *regexp.Regexp) float64 { return slices.Max(append(statedNumbers(lines, pattern), 0)) }
+	return batches{most(batchComment), most(suiteBatch)}
+}
+
+// setBatch sets the number of values per request, if the file states one above 1.
+func (h *Histogram) setBatch(stated batches) {
+	n := stated.general
 	if h.program == suiteName {
-		stated = append(stated, statedNumbers(lines, suiteBatch)...)
+		n = max(n, stated.suite)
 	}
-	for _, n := range stated {
-		if n >= 2 {
-			h.batch = max(h.batch, int(min(n, 1<<30)))
-		}
+	if n >= 2 {
+		h.batch = int(min(n, 1<<30))
 	}
 }

@@ -17,21 +17,29 @@ type failures struct {
 	// answers counts all measured operations if the file says so. That can exceed the number of
 	// latencies, since wrk2 discards those of its first seconds.
 	answers uint64
-	// kinds describes each kind of failure.
+	// kinds describes the first kindsMax kinds of failures.
 	kinds []string
+}
+
+const kindsMax = 100
+
+func (f *failures) describe(n uint64, noun, detail string) {
+	if len(f.kinds) < kindsMax {
+		f.kinds = append(f.kinds, setting.Plural(n, noun)+detail)
+	}
 }
 
 func (f *failures) addTimed(n uint64, noun string) {
 	if n > 0 {
 		f.timed += n
-		f.kinds = append(f.kinds, setting.Plural(n, noun)+", which the latencies include")
+		f.describe(n, noun, ", which the latencies include")
 	}
 }
 
 func (f *failures) addUntimed(n uint64, noun, detail string) {
 	if n > 0 {
 		f.untimed += n
-		f.kinds = append(f.kinds, setting.Plural(n, noun)+detail)
+		f.describe(n, noun, detail)
 	}
 }
 
@@ -125,8 +133,43 @@ func (f *failures) readWrk2(below []string) {
 	}
 }
 
-// findLogFailures finds the failures of a distribution in a log, and in any output saved with it.
-func (h *Histogram) findLogFailures(lines []string) {
+// logFailures has the failures that the output around the intervals of a log states.
+type logFailures struct {
+	returns []ycsbFailure
+	// total is the sum of the last totals of all runs. beyond has what the lists of those totals
+	// add to it for an operation, which is 0 or less.
+	total  int64
+	beyond map[string]int64
+}
+
+// ycsbFailure counts the operations of one kind that returned a status.
+type ycsbFailure struct {
+	operation, status string
+	n                 uint64
+}
+
+func readLogFailures(runs logRuns) logFailures {
+	f := logFailures{beyond: map[string]int64{}}
+	for _, run := range runs {
+		for _, line := range run.other {
+			if !strings.Contains(line, "], Return=") {
+				continue
+			}
+			if m := ycsbReturn.FindStringSubmatch(line); m != nil && !strings.HasSuffix(m[2], "OK") {
+				f.returns = append(f.returns, ycsbFailure{m[1], m[2], parseCount(m[3])})
+			}
+		}
+		total, byOperation := lastErrorTotal(run.other)
+		f.total += int64(total)
+		for operation, n := range byOperation {
+			f.beyond[operation] += int64(n) - int64(total)
+		}
+	}
+	return f
+}
+
+// setLogFailures sets the failures of a distribution in a log.
+func (h *Histogram) setLogFailures(stated *logFailures) {
 	var failed uint64
 	operations := map[string]bool{}
 	for _, i := range h.intervals {
@@ -139,35 +182,52 @@ func (h *Histogram) findLogFailures(lines []string) {
 		h.failures.addTimed(failed, "failed operation")
 		return
 	}
-	for _, line := range lines {
-		if m := ycsbReturn.FindStringSubmatch(line); m != nil && operations[m[1]] && !strings.HasSuffix(m[2], "OK") {
-			h.failures.addUntimed(parseCount(m[3]), "operation", " returned "+m[2])
+	for _, r := range stated.returns {
+		if operations[r.operation] {
+			h.failures.addUntimed(r.n, "operation", " returned "+r.status)
 		}
 	}
 	if len(h.failures.kinds) == 0 {
-		h.readErrorTotal(lines)
+		h.addErrors(uint64(max(0, stated.total+stated.beyond[h.operation()])))
 	}
 }
 
-// readErrorTotal reads the last total of errors. Earlier ones are progress reports, or of a
-// warm-up.
+// readErrorTotal adds the failures of [lastErrorTotal].
 func (h *Histogram) readErrorTotal(lines []string) {
+	total, byOperation := lastErrorTotal(lines)
+	if own, listed := byOperation[h.operation()]; listed {
+		total = own
+	}
+	h.addErrors(total)
+}
+
+// operation returns the distribution's name in the list of an [errorTotal].
+func (h *Histogram) operation() string { return stressTag.ReplaceAllString(h.Tag, "") }
+
+func (h *Histogram) addErrors(n uint64) {
+	if h.program == stressName {
+		h.failures.addTimed(n, "error")
+	} else {
+		h.failures.addUntimed(n, "error", "")
+	}
+}
+
+// lastErrorTotal returns the last total of errors, and its list by operation. Earlier ones are
+// progress reports, or of a warm-up.
+func lastErrorTotal(lines []string) (total uint64, byOperation map[string]uint64) {
 	for _, line := range slices.Backward(lines) {
-		total := errorTotal.FindStringSubmatch(line)
-		if total == nil {
+		if !strings.ContainsAny(line, ":=") { // which is far quicker than the pattern
 			continue
 		}
-		n := parseCount(total[1])
-		for _, item := range namedCount.FindAllStringSubmatch(total[2], -1) {
-			if item[1] == stressTag.ReplaceAllString(h.Tag, "") {
-				n = parseCount(item[2])
-			}
+		m := errorTotal.FindStringSubmatch(line)
+		if m == nil {
+			continue
 		}
-		if h.program == stressName {
-			h.failures.addTimed(n, "error")
-		} else {
-			h.failures.addUntimed(n, "error", "")
+		byOperation = map[string]uint64{}
+		for _, item := range namedCount.FindAllStringSubmatch(m[2], -1) {
+			byOperation[item[1]] = parseCount(item[2])
 		}
-		return
+		return parseCount(m[1]), byOperation
 	}
+	return 0, nil
 }

@@ -38,7 +38,7 @@ type headerV0 struct {
 }
 
 // toV2 converts a histogram of a log from the encoding V0 or V1.
-func toV2(text string) (string, error) {
+func toV2(text string, budget *unpackBudget) (string, error) {
 	wrapped, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || len(wrapped) < 8 {
 		return "", errors.New("its text is cut short, or is not base64")
@@ -51,6 +51,11 @@ func toV2(text string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// Most words of these encodings are zeros, which cost little more than their unpacking.
+	const setUpBytes, zerosPerByte = 512, 32
+	if err := budget.spend(setUpBytes + len(old)/zerosPerByte); err != nil {
+		return "", err
+	}
 	header, words, err := readOldHeader(old)
 	if err != nil {
 		return "", err
@@ -60,6 +65,7 @@ func toV2(text string) (string, error) {
 		return "", fmt.Errorf("%d bytes of counts with %d each", len(words), size)
 	}
 	var counts []byte
+	var zeros int64 // V2 has a run of empty buckets as its negative length
 	for ; len(words) > 0; words = words[size:] {
 		var count int64
 		for _, b := range words[:size] {
@@ -68,7 +74,14 @@ func toV2(text string) (string, error) {
 		if count < 0 || count >= 1<<55 { // above that, the varints of V2 differ from those of Go
 			return "", fmt.Errorf("a count of %d", count)
 		}
-		counts = binary.AppendVarint(counts, count)
+		if count == 0 {
+			zeros++
+			continue
+		}
+		if zeros > 0 {
+			counts = binary.AppendVarint(counts, -zeros)
+		}
+		counts, zeros = binary.AppendVarint(counts, count), 0
 	}
 	header.Cookie, header.PayloadBytes = cookieV2, int32(len(counts))
 	return wrapV2(header, counts)

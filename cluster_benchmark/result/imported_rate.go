@@ -42,7 +42,7 @@ func findTableRates(all []*Histogram, lines []string) {
 			for _, c := range h.counts {
 				n += c.n
 			}
-			h.perS = rateOfSuite(below, n)
+			h.perS = readSuiteRates(below).perSecond(n)
 		case h.program == "wrk2":
 			if next := slices.IndexFunc(below, wrk2Start.MatchString); next >= 0 {
 				below = below[:next]
@@ -56,32 +56,40 @@ func findTableRates(all []*Histogram, lines []string) {
 	}
 }
 
-// findLogRate sets the rate of a distribution in a log. It counts the intervals, because a
+// setLogRate sets the rate of a distribution in a log. It counts the intervals, because a
 // program's summary covers all kinds of operations together.
-func (h *Histogram) findLogRate(lines []string) {
+func (h *Histogram) setLogRate(suite suiteRates) {
 	var n int64
-	from, to := h.intervals[0].from, h.intervals[0].to
 	for _, i := range h.intervals {
 		n += i.n
-		from, to = min(from, i.from), max(to, i.to)
 	}
 	if h.program == suiteName {
 		// The suite's last interval lies after the measured time, and would lower the rate.
-		h.perS = rateOfSuite(lines, n)
-	} else if to > from {
-		h.perS = float64(n) / (to - from)
+		h.perS = suite.perSecond(n)
+	} else {
+		h.perS = ratio(float64(n), runningSeconds(h.intervals))
 	}
 }
 
-// rateOfSuite returns the rate of one of the suite's own files with n latencies, or 0. For joined
-// logs it is the mean of their runs.
-func rateOfSuite(lines []string, n int64) float64 {
-	if rates := statedNumbers(lines, suiteRate); len(rates) == 1 {
-		return rates[0]
+// suiteRates has the rates and the total duration that one of the suite's own files states.
+type suiteRates struct {
+	rates   []float64
+	seconds float64
+}
+
+func readSuiteRates(lines []string) suiteRates {
+	s := suiteRates{rates: statedNumbers(lines, suiteRate)}
+	for _, seconds := range statedNumbers(lines, suiteDuration) {
+		s.seconds += seconds
 	}
-	var seconds float64
-	for _, s := range statedNumbers(lines, suiteDuration) {
-		seconds += s
+	return s
+}
+
+// perSecond returns the rate of a file with n latencies, or 0. For joined logs it is the mean of
+// their runs.
+func (s suiteRates) perSecond(n int64) float64 {
+	if len(s.rates) == 1 {
+		return s.rates[0]
 	}
-	return ratio(float64(n), seconds)
+	return ratio(float64(n), s.seconds)
 }

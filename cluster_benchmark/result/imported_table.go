@@ -28,6 +28,16 @@ var (
 	namedPercentile = regexp.MustCompile(`(?:^|\s)(\d+\.\d+)%\s+(\d+\.\d+(?:us|ms|s|m|h))\s*$`)
 )
 
+// matchHeader returns what [tableHeader] captures, or nil.
+func matchHeader(line string) []string {
+	if !strings.Contains(line, "TotalCount") { // which is far quicker than the pattern
+		return nil
+	}
+	return tableHeader.FindStringSubmatch(line)
+}
+
+func isHeader(line string) bool { return matchHeader(line) != nil }
+
 // row is a row of a percentile table: total operations took at most value.
 type row struct {
 	value float64
@@ -47,7 +57,7 @@ type table struct {
 func readTables(lines []string) (all []*Histogram, problem *setting.FileError) {
 	from := 0 // the first line after the previous table and its comments
 	for at := 0; at < len(lines); at++ {
-		header := tableHeader.FindStringSubmatch(lines[at])
+		header := matchHeader(lines[at])
 		if header == nil {
 			continue
 		}
@@ -126,7 +136,7 @@ func (h *Histogram) recognizeTable(around []string) {
 	if bySuite(around) {
 		h.program, h.Unit = suiteName, cmp.Or(h.Unit, Unit(time.Microsecond))
 	}
-	h.findBatch(around)
+	h.setBatch(readBatches(around))
 	for _, line := range around {
 		if heading := wrk2Heading.FindStringSubmatch(line); heading != nil {
 			h.program, h.Unit, h.Tag = "wrk2", cmp.Or(h.Unit, Unit(time.Millisecond)), strings.ToLower(heading[1])
@@ -235,8 +245,12 @@ func (t *table) number(text string) (float64, bool) {
 // withNamed adds rows for the percentiles that the lines around a table name. These are rounded, so
 // each is kept between its neighbors.
 func withNamed(rows []row, around []string, unit Unit) []row {
-	total := float64(rows[len(rows)-1].total)
+	const addedMax = 100 // programs name about ten, and each moves the later rows
+	total, added := float64(rows[len(rows)-1].total), 0
 	for _, line := range around {
+		if !strings.Contains(line, "%") {
+			continue
+		}
 		match := namedPercentile.FindStringSubmatch(line)
 		if match == nil {
 			continue
@@ -244,12 +258,15 @@ func withNamed(rows []row, around []string, unit Unit) []row {
 		percentile, _ := strconv.ParseFloat(match[1], 64) // it has matched
 		latency, err := time.ParseDuration(match[2])
 		rank := int64(math.Ceil(percentile/100*total - 1e-6)) // as in [ValueAt]
-		at := slices.IndexFunc(rows, func(r row) bool { return r.total >= rank })
-		if err != nil || at < 1 || rows[at].total == rank {
+		at, listed := slices.BinarySearchFunc(rows, rank, func(r row, rank int64) int { return cmp.Compare(r.total, rank) })
+		if err != nil || at < 1 || at == len(rows) || listed {
 			continue
 		}
 		value := min(max(float64(latency)/float64(unit), rows[at-1].value), rows[at].value)
 		rows = slices.Insert(rows, at, row{value, rank})
+		if added++; added == addedMax {
+			break
+		}
 	}
 	return rows
 }

@@ -27,5 +27,5 @@
 // plan.go, the settings and what a run does; scenario.go, one combination of them, and how it is
 // said; constraint.go, those that are refused; rule.go, how one is read; choice.go, names; yaml.go,
 // a mapping, and a profile in one; also.go, scenarios that a profile adds to its sweep; file.go;
-// errors.go.
+// plain.go, text without control codes; errors.go.
 package setting

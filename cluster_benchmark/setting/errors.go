@@ -44,9 +44,9 @@ type FileError struct {
 // Error returns "file:line: problem".
 func (e *FileError) Error() string {
 	if e.Line == 0 {
-		return fmt.Sprintf("%s: %s", e.File, e.Problem)
+		return fmt.Sprintf("%s: %s", brief.Line(e.File), e.Problem)
 	}
-	return fmt.Sprintf("%s:%d: %s", e.File, e.Line, e.Problem)
+	return fmt.Sprintf("%s:%d: %s", brief.Line(e.File), e.Line, e.Problem)
 }
 
 // sizeError says that a file is too large. [ReadFile] returns it; the caller names the file.

@@ -1,0 +1,97 @@
+package result
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+)
+
+// wideHistogram returns a histogram whose header states a size of its counts.
+func wideHistogram(t *testing.T, digits, statedBytes int32, counts []byte) string {
+	t.Helper()
+	text, err := wrapV2(headerV1{Cookie: cookieV2, PayloadBytes: statedBytes, Digits: digits, Lowest: 1, Highest: 1e14, Ratio: 1}, counts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+func taggedLog(tags int) (log string) {
+	for i := range tags {
+		log += logLine(fmt.Sprint("t", i), 0, 1)
+	}
+	return log
+}
+
+func TestHistogramFilesBeyondALimit(t *testing.T) {
+	const fault = "# fault: at 1 s for 1 s: kill\n"
+	empty := "0,1,0," + wideHistogram(t, 5, 1<<20, make([]byte, 1<<20)) + "\n"
+	for want, text := range map[string]string{
+		"unpack to more than 16 MiB plus 16 times": strings.Repeat(empty, 20),
+		"more than 4,000,000 lines":                plainLog + strings.Repeat("\n", linesMax),
+		"more than 10,000 faults":                  plainLog + strings.Repeat(fault, faultsMax+1),
+		"at most 100,000 in all":                   taggedLog(histogramsMax) + strings.Repeat(fault, 1001),
+		"more than 5,000,000 items":                `{"statusCodeDistribution":{},"details":[0` + strings.Repeat(",0", itemsMax+1) + "]}",
+		"want times in seconds":                    strings.Replace(plainLog, "1.250", strings.Repeat("9", 400), 1),
+	} {
+		if _, err := histogramsIn(t, text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestResultsBeyondALimit(t *testing.T) {
+	list := func(name string, n int) string { return `"` + name + `":[null` + strings.Repeat(",{}", n) + "]" }
+	for want, field := range map[string]string{
+		"more than 1,000,000 items in one": list("node_details", listItemsMax),
+		"more than 32 nodes":               list("node_details", nodesMax),
+		"more than 10,000 events":          list("events", faultsMax),
+		"has 5 digits, want at most 3":     `"histogram":"` + wideHistogram(t, 5, 1, []byte{2}) + `"`,
+		"unpack to more than":              `"histogram":"` + wideHistogram(t, 3, 1<<30, nil) + `"`,
+	} {
+		name := filepath.Join(t.TempDir(), "f")
+		if err := os.WriteFile(name, []byte(`{"schema":1,`+field+"}"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := ReadFile(name); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+	}
+}
+
+func TestOnlyItemsAreCounted(t *testing.T) {
+	if inLists, most := countItems([]byte(`{"a":"[,\",,","b":[1,[2,3]],"c":{},"d":0}, ]`)); inLists != 2 || most != 4 {
+		t.Errorf("%d commas in lists and at most %d items, want 2 and 4", inLists, most)
+	}
+}
+
+func TestEmptyBucketsTakeNoMemory(t *testing.T) {
+	counts := append(binary.AppendVarint(nil, -3_000_000), 2)
+	log := strings.Repeat("0,1,0,"+wideHistogram(t, 5, int32(len(counts)), counts)+"\n", 10)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := histogramsIn(t, log)
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; err != nil || used > 24<<20 {
+		t.Errorf("%d bytes for ten values (%v), want less than the buckets of one histogram", used, err)
+	}
+}
+
+func TestIgnoredCommentsAreSummedUp(t *testing.T) {
+	text := taggedLog(2) + strings.Repeat("#fault:\n", 5) + strings.Repeat("# fault: at 99 s for 1 s: late\n", 200)
+	all, err := histogramsIn(t, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range all {
+		r, err := h.Result(Unit(time.Microsecond))
+		if err != nil || len(r.Ignored) != ignoredMax+1 || !strings.Contains(r.Ignored[ignoredMax], "195 more") {
+			t.Errorf("%q, %v, want ten warnings and the number of the others", r.Ignored, err)
+		}
+	}
+}
