@@ -2,8 +2,10 @@ package main
 
 import (
 	"archive/tar"
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/admin"
+	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -99,6 +102,36 @@ func lateFile(backup string, group engine.GroupID) string {
 	return filepath.Join(backup, fmt.Sprint("late-", group))
 }
 
+// olderFile lists the IDs that were in use when a backup began. A saved catalog doesn't know of any
+// other, so it may hand that out again.
+const olderFile = "older-groups.json"
+
+// writeOlder writes that file, unless the saved group is the only one.
+func writeOlder(backup string, groups []engine.GroupID) error {
+	if len(groups) < 2 {
+		return nil
+	}
+	var list bytes.Buffer
+	if err := printJSON(&list, groups); err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(backup, olderFile), &list)
+}
+
+// readOlder returns nil for a backup without that file.
+func readOlder(backup string) (groups []engine.GroupID, err error) {
+	name := filepath.Join(backup, olderFile)
+	list, err := readSmallFile(name, recordBytesMax)
+	if err == nil {
+		err = json.Unmarshal(list, &groups)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s: %w; the backup can be restored without that file", name, err)
+	}
+	slices.Sort(groups)
+	return groups, nil
+}
+
 // groupsIn returns the groups in a backup of all groups, in ascending order, and none for any other
 // directory.
 func groupsIn(backup string) (groups []engine.GroupID) {
@@ -150,7 +183,14 @@ func (c *cluster) save(ctx context.Context, stderr io.Writer, dir string) ([]*sa
 	if c.allGroups {
 		return c.saveAll(ctx, stderr, dir)
 	}
-	one, err := c.saveGroup(ctx, stderr, dir)
+	var older []engine.GroupID
+	if c.group != 0 { // otherwise it is the only one
+		// Without the list, a restore is only more cautious, so the backup goes on.
+		if in, err := c.takeInventory(ctx); err == nil {
+			older = in.all()
+		}
+	}
+	one, err := c.saveGroup(ctx, stderr, dir, older)
 	if err != nil {
 		return nil, err
 	}
@@ -169,6 +209,10 @@ func (c *cluster) saveAll(ctx context.Context, stderr io.Writer, dir string) (al
 	}
 	done := map[engine.GroupID]*saved{}
 	err = writeAtomically(dir, func(partial string) error {
+		// Saving a group syncs the directory, and with it this name.
+		if err := writeOlder(partial, first.all()); err != nil {
+			return err
+		}
 		if err := c.saveRest(ctx, stderr, first, partial, done); err != nil {
 			return err
 		}
@@ -210,6 +254,10 @@ func (c *cluster) saveAll(ctx context.Context, stderr io.Writer, dir string) (al
 
 // saveRest saves the groups of an inventory that are not in done, and adds them to it.
 func (c *cluster) saveRest(ctx context.Context, stderr io.Writer, in *inventory, dir string, done map[engine.GroupID]*saved) error {
+	if in.smallest > 0 && len(in.silent) >= in.smallest {
+		return fmt.Errorf("no backup was made: the hosts %d don't answer, and could hold all members of a group, since the smallest has %d; "+
+			"start them, or save the known groups with --group ID", in.silent, in.smallest)
+	}
 	isDone := func(group engine.GroupID) bool { return done[group] != nil }
 	if stopped := slices.DeleteFunc(in.where(groupPresence.stopped), isDone); len(stopped) > 0 {
 		return fmt.Errorf("no backup was made: the groups %d have data, but are open on no host; "+
@@ -217,7 +265,7 @@ func (c *cluster) saveRest(ctx context.Context, stderr io.Writer, in *inventory,
 	}
 	for _, group := range slices.DeleteFunc(in.where(groupPresence.running), isDone) {
 		c.group = group
-		one, err := c.saveGroup(ctx, stderr, groupDir(dir, group))
+		one, err := c.saveGroup(ctx, stderr, groupDir(dir, group), nil)
 		if kept := (*keptError)(nil); errors.As(err, &kept) {
 			err = kept.cause // the export is deleted with the incomplete backup around it
 		}
@@ -235,24 +283,25 @@ func (c *cluster) saveRest(ctx context.Context, stderr io.Writer, in *inventory,
 // warnOfGaps says which groups a backup lacks, or may lack, although it succeeds.
 func warnOfGaps(stderr io.Writer, in *inventory, done map[engine.GroupID]*saved) {
 	for _, address := range slices.Sorted(maps.Keys(in.unlisted)) {
-		fmt.Fprintf(stderr, "millrace: warning: %s does not list its groups (%v); the backup may lack groups that only it has\n", address, in.unlisted[address])
+		warnf(stderr, "%s does not list its groups (%v); the backup may lack groups that only it has", address, in.unlisted[address])
 	}
 	for _, group := range in.where(groupPresence.deleted) {
 		if in.groups[group].open && done[group] == nil {
-			fmt.Fprintf(stderr, "millrace: warning: group %d is left out: it was deleted, although the program still opens it; %s\n", group, bringBack)
+			warnf(stderr, "group %d is left out: it was deleted, although the program still opens it; %s", group, bringBack)
 		}
 	}
 }
 
-// saveGroup saves the state of one group, from the first node that can send it.
-func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string) (*saved, error) {
+// saveGroup saves the state of one group, from the first node that can send it. older is for
+// [writeOlder].
+func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string, older []engine.GroupID) (*saved, error) {
 	sources, err := c.sources(ctx, stderr)
 	if err != nil {
 		return nil, err
 	}
-	failed := []error{errors.New("no backup was made")}
+	failed, last := []error{errors.New("no backup was made")}, ""
 	for _, from := range sources {
-		done, err := c.saveFrom(ctx, stderr, from, dir)
+		done, err := c.saveFrom(ctx, stderr, from, dir, older)
 		if err == nil {
 			return done, nil
 		}
@@ -262,7 +311,9 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string) (
 		if here := (*fs.PathError)(nil); errors.As(err, &here) && !errors.Is(err, fs.ErrNotExist) { // a local error, such as a full disk
 			return nil, fmt.Errorf("no backup was made: %w", err)
 		}
-		failed = append(failed, fmt.Errorf("from node %d at %s: %w", from.status.Node, from.address, err))
+		if err.Error() != last { // nodes refuse a token in the same words
+			failed, last = append(failed, fmt.Errorf("from node %d at %s: %w", from.status.Node, from.address, err)), err.Error()
+		}
 		if ctx.Err() != nil {
 			break
 		}
@@ -284,7 +335,7 @@ func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error)
 				return nodes, nil
 			}
 		}
-		if errors.As(err, new(*usageError)) || errors.As(err, new(*admin.Failure)) {
+		if isFinal(err) || errors.As(err, new(*admin.Failure)) {
 			return nil, err
 		}
 		if time.Since(began) > c.timeout {
@@ -321,12 +372,15 @@ func (s *survey) sources() (nodes []view) {
 }
 
 // saveFrom writes the export of a node, and verifies it.
-func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir string) (*saved, error) {
+func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir string, older []engine.GroupID) (*saved, error) {
 	done := &saved{Directory: dir, Node: from.status.Node}
 	return done, writeAtomically(dir, func(partial string) error {
 		moved := newMotion()
 		end := startProgress(stderr, fmt.Sprintf("saving the state of node %d", from.status.Node), moved.String)
 		defer end()
+		if err := writeOlder(partial, older); err != nil {
+			return err
+		}
 		if err := c.fetch(ctx, from, partial, moved); err != nil {
 			return err
 		}
@@ -394,14 +448,14 @@ func desktopFiles(dir string) []string {
 
 // fetch writes the export that a node sends.
 func (c *cluster) fetch(ctx context.Context, from view, dir string, moved *motion) error {
-	ctx, end := c.watchRequest(ctx, from.address, moved, func(s *admin.Status) string {
+	ctx, end := c.watchRequest(ctx, from.target(), moved, func(s *admin.Status) string {
 		if s.TakingBytes > 0 {
 			return "it has written " + size(s.TakingBytes) + " of a snapshot"
 		}
 		return "it is preparing a snapshot"
 	})
 	defer end()
-	response, err := c.send(ctx, http.MethodPost, from.address, "backup", nil)
+	response, err := c.send(ctx, http.MethodPost, from.target(), "backup", nil)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -412,8 +466,8 @@ func (c *cluster) fetch(ctx context.Context, from view, dir string, moved *motio
 		if err == io.EOF {
 			return vfs.OS{}.SyncDir(dir)
 		}
-		if err == nil && file.Name != manifestFile && file.Name != stateFile {
-			err = fmt.Errorf("it sent a file %q, want %s and %s", file.Name, stateFile, manifestFile)
+		if err == nil {
+			err = checkSent(file)
 		}
 		if err == nil {
 			err = writeFile(filepath.Join(dir, file.Name), files)
@@ -422,6 +476,21 @@ func (c *cluster) fetch(ctx context.Context, from view, dir string, moved *motio
 			return cmp.Or(context.Cause(ctx), err)
 		}
 	}
+}
+
+// checkSent returns an error for a file that no node sends, before it takes any space.
+func checkSent(file *tar.Header) error {
+	// A sparse file of any size fits into a few bytes.
+	sparse := file.PAXRecords["GNU.sparse.major"] != "" || file.PAXRecords["GNU.sparse.map"] != ""
+	switch {
+	case file.Name != manifestFile && file.Name != stateFile:
+		return fmt.Errorf("it sent a file %s, want %s and %s", brief.Quote(file.Name), stateFile, manifestFile)
+	case file.Typeflag != tar.TypeReg || sparse:
+		return fmt.Errorf("it sent %s as a sparse or special file, want a regular one", file.Name)
+	case file.Name == manifestFile && file.Size > manifestBytesMax:
+		return limitf("its %s has %d bytes, which exceeds the limit of %d", file.Name, file.Size, manifestBytesMax)
+	}
+	return nil
 }
 
 // stateFile is the larger file of an export.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ func (d *deletion) run(ctx context.Context, cmd *cobra.Command, _ []string) erro
 	for i := range d.hosts {
 		h := &d.hosts[i]
 		var answer admin.GroupDeleted
-		if err := d.ask(ctx, http.MethodPost, h.address, "delete-group", admin.DeleteGroup{Step: admin.StepDelete}, &answer); err != nil {
+		if err := d.ask(ctx, http.MethodPost, target{h.address, h.Cluster, h.Node}, "delete-group", admin.DeleteGroup{Step: admin.StepDelete}, &answer); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("node %d: %w; repeat the command to continue", h.Node, err))
 			if i == 0 && dissolved { // the last member still serves the group, so keep the other copies
 				break
@@ -96,7 +97,7 @@ func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 	d.group = 0
 	all, err := d.surveyAll(ctx) // also fails if no group is open, which leaves the addresses in --at
 	d.group = group
-	if errors.As(err, new(*usageError)) || ctx.Err() != nil {
+	if isFinal(err) || ctx.Err() != nil {
 		return err
 	}
 	running := map[string]bool{} // by address
@@ -111,16 +112,18 @@ func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 			running[v.address] = running[v.address] || v.err == nil
 		}
 	}
-	for _, address := range slices.Sorted(maps.Keys(running)) {
+	// A host's first address counts, and one in --at may be a load balancer's, so those come last.
+	found := slices.DeleteFunc(slices.Sorted(maps.Keys(running)), func(address string) bool { return slices.Contains(d.at, address) })
+	for _, address := range slices.Concat(found, d.at) {
 		h := deletionHost{address: address}
-		failed := d.ask(ctx, http.MethodPost, address, "delete-group", admin.DeleteGroup{}, &h.GroupDeleted)
+		failed := d.ask(ctx, http.MethodPost, target{address: address}, "delete-group", admin.DeleteGroup{}, &h.GroupDeleted)
 		switch {
 		case errors.As(failed, new(*admin.Failure)):
 			return fmt.Errorf("%s: %w", address, failed)
 		case failed != nil && running[address]:
 			return fmt.Errorf("%s can't delete groups, perhaps because it runs an older version: %w", address, failed)
 		case failed != nil:
-			fmt.Fprintf(cmd.ErrOrStderr(), "millrace: warning: %s does not answer (%v); if it has group %d, repeat the command when it is back\n", address, failed, group)
+			warnf(cmd.ErrOrStderr(), "%s does not answer (%v); if it has group %d, repeat the command when it is back", address, failed, group)
 		case len(all) > 0 && h.Cluster != all[0].best.Cluster: // it has taken over a member's address
 		case len(d.hosts) > 0 && h.Cluster != d.hosts[0].Cluster:
 			return usagef("%s and %s belong to different clusters: set --at to the addresses of one", d.hosts[0].address, address)
@@ -131,6 +134,7 @@ func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 	if len(d.hosts) == 0 {
 		return err
 	}
+	slices.SortFunc(d.hosts, func(a, b deletionHost) int { return cmp.Compare(a.Node, b.Node) })
 	return nil
 }
 
@@ -204,7 +208,7 @@ func (d *deletion) print(cmd *cobra.Command) (err error) {
 		case h.Has:
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d has group %d; --accept-loss deletes it\n", h.Node, h.Group)
 		case h.Unfinished != "":
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d still has snapshots of group %d: %s\n", h.Node, h.Group, h.Unfinished)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d still has snapshots of group %d: %s\n", h.Node, h.Group, oneLine(h.Unfinished))
 		case h.Deleted:
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d has deleted group %d\n", h.Node, h.Group)
 		}

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -308,45 +304,6 @@ func (s *snapshotInfo) String() string {
 	}
 	return fmt.Sprintf("up to entry %v, %s, %s of sessions", s.position, state, size(s.SessionsBytes))
 }
-
-// printJSON writes a value on a line, with users' text as it is.
-func printJSON(w io.Writer, v any) error {
-	out := json.NewEncoder(w)
-	out.SetEscapeHTML(false)
-	return out.Encode(v)
-}
-
-// readable returns text as it is, except for control codes, which are escaped. Anything else
-// becomes hex digits.
-func readable(data []byte) string {
-	if !utf8.Valid(data) {
-		return "hex:" + hex.EncodeToString(data)
-	}
-	text := string(data)
-	if strings.IndexFunc(text, isControl) < 0 {
-		return text
-	}
-	var b strings.Builder
-	for _, r := range text {
-		switch {
-		case r == '\n':
-			b.WriteString(`\n`)
-		case r == '\t':
-			b.WriteString(`\t`)
-		case isControl(r) && r < 0x10000:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		case isControl(r):
-			fmt.Fprintf(&b, `\U%08x`, r)
-		default:
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
-}
-
-// isControl reports whether a terminal may not show a character as text. The joiners are part of
-// words and emoji.
-func isControl(r rune) bool { return !unicode.IsGraphic(r) && r != '\u200c' && r != '\u200d' }
 
 // counted returns a node whose reading shows progress until end is called.
 func counted(w io.Writer, n engine.StoppedNode) (_ engine.StoppedNode, end func()) {

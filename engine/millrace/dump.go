@@ -67,10 +67,10 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 				end()
 			}
 			if d.Missing != "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "millrace: warning: the end of the log is missing: %s\n", oneLine(d.Missing))
+				warnf(cmd.ErrOrStderr(), "the end of the log is missing: %s", d.Missing)
 			}
 			if len(d.NeedsFiles) > 0 {
-				fmt.Fprintln(cmd.ErrOrStderr(), "millrace: warning:", stateFilesWarning(d.NeedsFiles))
+				warnf(cmd.ErrOrStderr(), "%s", stateFilesWarning(d.NeedsFiles))
 			}
 			out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 			p := &dumper{out, asJSON, form}

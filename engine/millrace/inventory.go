@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,10 @@ type inventory struct {
 	groups map[engine.GroupID]groupPresence
 	// unlisted has the reason for each address that did not list its groups.
 	unlisted map[string]error
+	// silent has the members that did not list their groups, in ascending order.
+	silent []engine.NodeID
+	// smallest is the lowest number of members that a group has; 0 if no group has any.
+	smallest int
 }
 
 // groupPresence summarizes the state of one group on all hosts.
@@ -45,10 +50,12 @@ func (h groupPresence) advice() string {
 	return "\nif the group was deleted, stop opening it and repeat \"millrace delete-group\"; " + bringBack
 }
 
+// all returns every ID that a host knows, in ascending order.
+func (in *inventory) all() []engine.GroupID { return slices.Sorted(maps.Keys(in.groups)) }
+
 // where returns the groups that meet a condition, in ascending order.
 func (in *inventory) where(is func(groupPresence) bool) []engine.GroupID {
-	all := slices.Sorted(maps.Keys(in.groups))
-	return slices.DeleteFunc(all, func(group engine.GroupID) bool { return !is(in.groups[group]) })
+	return slices.DeleteFunc(in.all(), func(group engine.GroupID) bool { return !is(in.groups[group]) })
 }
 
 // takeInventory asks all hosts that any group names.
@@ -64,6 +71,9 @@ func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 	// Each survey has a view of every address that was asked.
 	for _, v := range surveyed[0].views {
 		held, err := c.groupsHeld(ctx, &v)
+		if f := (*admin.Failure)(nil); errors.As(err, &f) && !isTemporary(f) { // such as of the token
+			return nil, fmt.Errorf("%s: %w", v.address, err)
+		}
 		if err != nil {
 			in.unlisted[v.address] = err
 		}
@@ -75,16 +85,11 @@ func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 	if ctx.Err() != nil {
 		return nil, errors.New("interrupted")
 	}
-	allAnswer := !slices.ContainsFunc(surveyed, func(s *survey) bool {
-		return slices.ContainsFunc(s.best.Members, func(m admin.Member) bool {
-			at := s.of(&m).address // it may answer at an address in --at instead of its own
-			return at == "" || in.unlisted[at] != nil
-		})
-	})
+	in.noteMembers(surveyed)
 	for _, s := range surveyed {
 		h := in.groups[s.best.Group]
 		h.open = true
-		h.empty = allAnswer && !slices.ContainsFunc(s.views, func(v view) bool {
+		h.empty = len(in.silent) == 0 && !slices.ContainsFunc(s.views, func(v view) bool {
 			// A host that was too busy to describe its member may have the data.
 			if v.err != nil {
 				return slices.Contains(openAt[v.address], s.best.Group)
@@ -96,13 +101,30 @@ func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 	return in, nil
 }
 
+// noteMembers sets silent and smallest.
+func (in *inventory) noteMembers(surveyed []*survey) {
+	silent := map[engine.NodeID]bool{}
+	for _, s := range surveyed {
+		if n := len(s.best.Members); n > 0 {
+			in.smallest = min(n, cmp.Or(in.smallest, n))
+		}
+		for _, m := range s.best.Members {
+			// It may answer at an address in --at instead of its own.
+			if at := s.of(&m).address; at == "" || in.unlisted[at] != nil {
+				silent[m.ID] = true
+			}
+		}
+	}
+	in.silent = slices.Sorted(maps.Keys(silent))
+}
+
 func (c *cluster) groupsHeld(ctx context.Context, at *view) (held admin.GroupsHeld, err error) {
 	if errors.As(at.err, new(*foreignError)) {
 		return held, at.err
 	}
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
-	err = c.ask(ctx, http.MethodGet, at.address, "groups", nil, &held)
+	err = c.ask(ctx, http.MethodGet, at.target(), "groups", nil, &held)
 	return held, err
 }
 
@@ -127,7 +149,11 @@ type changes struct {
 const countedMax = 1 << 30
 
 // since compares the groups with those of the backup in dir, which are in ascending order.
-func (in *inventory) since(dir string, backup []engine.GroupID) (ch changes) {
+func (in *inventory) since(dir string, backup []engine.GroupID) (ch changes, err error) {
+	older, err := readOlder(dir)
+	if err != nil {
+		return ch, err
+	}
 	var highest engine.GroupID // of the groups that are older than the backup
 	for _, group := range backup {
 		isLate := exists(lateFile(dir, group))
@@ -140,18 +166,22 @@ func (in *inventory) since(dir string, backup []engine.GroupID) (ch changes) {
 			ch.late = append(ch.late, group)
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(in.groups)) {
+	for _, group := range in.all() {
 		_, saved := slices.BinarySearch(backup, group)
 		isExtra := !saved && !in.groups[group].deleted()
 		if isExtra {
 			ch.extra = append(ch.extra, group)
 		}
-		// A new group need not have the highest ID: the catalog itself may have a higher one.
-		if (group > highest || isExtra || slices.Contains(ch.late, group)) && group < countedMax {
+		_, isOlder := slices.BinarySearch(older, group)
+		if older == nil {
+			// A new group need not have the highest ID: the catalog itself may have a higher one.
+			isOlder = group <= highest && !isExtra && !slices.Contains(ch.late, group)
+		}
+		if !isOlder && group < countedMax {
 			ch.later = append(ch.later, group)
 		}
 	}
-	return ch
+	return ch, nil
 }
 
 // reuse explains the risk of the later IDs, of which there must be one.

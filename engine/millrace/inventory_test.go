@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -131,23 +132,24 @@ func TestBringBackADeletedGroup(t *testing.T) {
 	s.wantRows(3, "precious")
 }
 
-// TestRestoreBesideLaterGroups warns if a repeated ID is likely, and is refused only on request.
+// TestRestoreBesideLaterGroups is refused if a repeated ID is likely, unless that is accepted.
 func TestRestoreBesideLaterGroups(t *testing.T) {
 	t.Parallel()
 	s := startTables(t, nil)
 	s.says(0, "", "backup", s.backup, "--group=all")
 	s.create(1_800_000_000, "with an ID from a clock")
-	s.says(0, "", "restore", s.backup, "--group=all", "--check-ids")
+	s.says(0, "", "restore", s.backup, "--group=all")
 	s.check(s.open(2).Initialize(t.Context(), engine.NewMembership(s.self())))
-	s.says(0, "may hand out [2] again", "restore", s.backup, "--group=all")
+	s.says(0, "may hand out [2] again", "restore", s.backup, "--group=all", "--check-ids=false")
 
 	s.create(3, "counted")
 	s.create(4, "dropped")
 	s.check(s.host.Abandon(4))
 	s.put(1, "later")
-	s.says(exitUsage, "continues above 4", "restore", s.backup, "--group=all", "--check-ids")
+	s.says(exitUsage, "continues above 4", "restore", s.backup, "--group=all")
+	s.says(exitUsage, "continues above 4", "restore", groupDir(s.backup, 1), "--group=1")
 	s.wantRows(1, "catalog later")
-	s.says(0, "group 3 is not in the backup", "restore", s.backup, "--group=all")
+	s.says(0, "group 3 is not in the backup", "restore", s.backup, "--group=all", "--check-ids=false")
 	s.wantRows(1, "catalog")
 	s.wantRows(3, "counted")
 }
@@ -161,8 +163,8 @@ func TestBackupWhileAGroupIsCreated(t *testing.T) {
 	millrace(t, 0, "import", s.backup, t.TempDir(), "--cluster=copy", "--id=1", "--members=1="+s.host.Addr())
 
 	// The saved catalog may be older than group 2, although the backup has both.
-	s.says(exitUsage, "may hand out [2] again", "restore", s.backup, "--group=all", "--check-ids")
-	s.says(0, "[2] were created during the backup", "restore", s.backup, "--group=all")
+	s.says(exitUsage, "may hand out [2] again", "restore", s.backup, "--group=all")
+	s.says(0, "[2] were created during the backup", "restore", s.backup, "--group=all", "--check-ids=false")
 }
 
 func TestCountedIDsBelowAFixedOne(t *testing.T) {
@@ -171,7 +173,55 @@ func TestCountedIDsBelowAFixedOne(t *testing.T) {
 	s.create(1000, "fixed")
 	s.says(0, "", "backup", s.backup, "--group=all")
 	s.create(2, "counted")
-	s.says(exitUsage, "may hand out [2] again", "restore", s.backup, "--group=all", "--check-ids")
+	s.says(exitUsage, "may hand out [2] again", "restore", s.backup, "--group=all")
+	s.check(s.host.Abandon(2)) // a new group with its ID would never get a leader
+	s.says(exitUsage, "may hand out [2] again", "restore", s.backup, "--group=all")
+}
+
+// TestOnlyNewerIDsAreRefused: a backup of one group may be the catalog's too. IDs that were in use
+// before it are no risk.
+func TestOnlyNewerIDsAreRefused(t *testing.T) {
+	t.Parallel()
+	s := startTables(t, nil)
+	alone, one := s.backup+"-alone", s.backup+"-one"
+	s.says(0, "", "backup", alone)
+	s.create(2, "kept")
+	s.create(3, "dropped")
+	s.check(s.host.Abandon(3))
+	s.says(0, "", "backup", one, "--group=1")
+	s.says(0, "", "backup", s.backup, "--group=all")
+	s.says(0, "", "restore", one, "--group=1")
+	s.says(0, "", "restore", s.backup, "--group=all")
+
+	s.create(4, "newer")
+	s.put(1, "four")
+	s.says(exitUsage, "may hand out [4] again", "restore", one, "--group=1")
+	s.says(exitUsage, "may hand out [2 3 4] again", "restore", alone, "--group=1")
+	s.wantRows(1, "catalog four")
+
+	s.check(os.Truncate(filepath.Join(one, olderFile), recordBytesMax+1))
+	s.says(exitFailed, "exceeds the limit of", "restore", one, "--group=1")
+}
+
+// TestBackupThatMayLackAWholeGroup: a host refuses to list its groups, or enough hosts are down to
+// hold one.
+func TestBackupThatMayLackAWholeGroup(t *testing.T) {
+	t.Parallel()
+	const status = `{"cluster": "a", "group": 1, "node": 1, "role": "leader", "members": [{"id": 1}, {"id": 2}]}
+		{"cluster": "a", "group": 2, "node": 1, "role": "leader", "members": [{"id": 1}, {"id": 3}]}`
+	for want, list := range map[string]http.HandlerFunc{
+		"the hosts [2 3] don't answer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"open": [1, 2]}`) },
+		"wrong token": func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, `{"error": "wrong token", "class": "refused"}`, http.StatusUnauthorized)
+		},
+	} {
+		var says strings.Builder
+		backup := filepath.Join(t.TempDir(), "backup")
+		code := run([]string{"backup", backup, "--group=all", "--at", fake(t, status, list)}, io.Discard, &says)
+		if code == 0 || exists(backup) || !strings.Contains(says.String(), want) {
+			t.Errorf("exit code %d, %q, want no backup and %q", code, &says, want)
+		}
+	}
 }
 
 func TestRestoreOfAGroupThatMayHaveMoved(t *testing.T) {

@@ -398,6 +398,18 @@ func TestRecoverFromTheMostComplete(t *testing.T) {
 	}
 }
 
+// TestRecoverBesideARunningNode: that node may have more, and its cluster may still serve clients.
+func TestRecoverBesideARunningNode(t *testing.T) {
+	t.Parallel()
+	for cluster, code := range map[string]int{"kv": exitIncomplete, "users": 0} {
+		dir := t.TempDir()
+		closed(t, write(t, "kv", filepath.Join(dir, "1"), "a"))
+		running := write(t, cluster, filepath.Join(dir, "2"), "a", "b")
+		millrace(t, code, "recover", filepath.Join(dir, "1"), t.TempDir(), "--cluster", "kv2", "--address", "127.0.0.1:7001")
+		closed(t, running)
+	}
+}
+
 // TestMissingEnd: if the newest file of a log is lost, the operator must learn that before and
 // during a recovery.
 func TestMissingEnd(t *testing.T) {
@@ -428,7 +440,11 @@ func TestMissingEnd(t *testing.T) {
 	if out, warned := millrace(t, 0, "dump", data); !strings.Contains(out, "  normal      xxx") || !strings.Contains(warned, "the end of the log is missing") {
 		t.Errorf("dump warns of %q", warned)
 	}
-	_, warned := millrace(t, 0, "recover", data, filepath.Join(dir, "new"), "--cluster", "kv2", "--address", "127.0.0.1:7001")
+	recovers := []string{"recover", data, filepath.Join(dir, "new"), "--cluster", "kv2", "--address", "127.0.0.1:7001"}
+	if _, says := millrace(t, exitIncomplete, recovers...); !strings.Contains(says, segments[len(segments)-1]) || exists(filepath.Join(dir, "new", identityFile)) {
+		t.Errorf("recover says %q, want the missing file, and no new node", says)
+	}
+	_, warned := millrace(t, 0, append(recovers, "--older")...)
 	if !strings.Contains(warned, "the end of the log is missing") {
 		t.Errorf("recover warns of %q", warned)
 	}

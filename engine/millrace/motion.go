@@ -76,7 +76,7 @@ func (e stuckError) Error() string {
 // watchRequest returns a context for a long request to a node. It ends when no bytes have moved and
 // the node has not answered other requests for c.timeout. While no bytes move, tell says what the
 // node is doing. Call end when the request is over.
-func (c *cluster) watchRequest(ctx context.Context, address string, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
+func (c *cluster) watchRequest(ctx context.Context, to target, moved *motion, tell func(*admin.Status) string) (_ context.Context, end func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	// Goroutine: checks that the node still answers; ended and awaited by end.
@@ -86,7 +86,7 @@ func (c *cluster) watchRequest(ctx context.Context, address string, moved *motio
 			if moved.idleTime() < time.Second/2 {
 				continue
 			}
-			if c.ask(ctx, http.MethodGet, address, "status", nil, &s) == nil {
+			if c.ask(ctx, http.MethodGet, to, "status", nil, &s) == nil {
 				moved.say(tell(&s))
 			} else if moved.idleTime() > c.timeout {
 				cancel(stuckError(c.timeout))

@@ -40,7 +40,7 @@ func startProgress(w io.Writer, what string, far func() string) (end func()) {
 				if far := far(); far != "" {
 					text += ": " + far
 				}
-				fmt.Fprintf(w, "%s%s (%v)%s", before, text, time.Since(began).Round(time.Second), after)
+				fmt.Fprintf(w, "%s%s (%v)%s", before, oneLine(text), time.Since(began).Round(time.Second), after)
 				timer.Reset(pause)
 			case <-over:
 				if shown {
@@ -56,8 +56,17 @@ func startProgress(w io.Writer, what string, far func() string) (end func()) {
 	})
 }
 
-func isTerminal(w io.Writer) bool {
+// fileOf returns the file behind an output, if there is one.
+func fileOf(w io.Writer) (*os.File, bool) {
+	if out, ok := w.(*output); ok {
+		w = out.Writer
+	}
 	f, ok := w.(*os.File)
+	return f, ok
+}
+
+func isTerminal(w io.Writer) bool {
+	f, ok := fileOf(w)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 

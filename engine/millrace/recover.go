@@ -39,7 +39,7 @@ Writes that only lost nodes had are lost. Make sure that these nodes stay down: 
 new cluster. Certificates name the cluster, so nodes that use TLS need new ones.
 
 If a directory next to OLD, or one level below such a directory, holds more data, recover creates nothing and exits with 3, because the difference would be
-lost. --older uses OLD anyway.
+lost. It does the same if a node of the cluster still runs next to OLD, or if the end of the log is missing. --older uses OLD anyway.
 
 --until leaves out every entry after an index, committed or not, for example one that stops every state machine. "millrace dump" shows the entries.`,
 		Example: `  millrace recover old/node-1 data/node-1 --cluster orders-2 --address 10.0.0.1:7001
@@ -54,7 +54,7 @@ lost. --older uses OLD anyway.
 	cmd.Flags().Var(positive[engine.Index]{&r.from.UpTo, "the index of an entry"}, "until", "`index` of the last entry to keep (default: all)")
 	cmd.Flags().Var(positive[engine.GroupID]{&r.from.Group, "the ID of a group"}, "group", "`ID` of the group to which --until applies, if there are several")
 	cmd.Flags().Var(groupList{&r.groups}, "groups", "`IDs` of the groups to recover, such as 1,3 (default: all)")
-	cmd.Flags().BoolVar(&r.older, "older", false, "use OLD even if a directory near it holds more data")
+	cmd.Flags().BoolVar(&r.older, "older", false, "use OLD even if the end of its log is missing, or a directory near it may hold more data")
 	addSnapshotDir(cmd, &r.from.SnapshotDir, "snapshot-dir", "`directory` of the old node's snapshots, if the program sets Config.SnapshotDir")
 	r.addFlags(cmd, "new-snapshot-dir", "`ID` of the new node (default: that of the old one)", "`name` of the new cluster, which must differ from all earlier names")
 	return cmd
@@ -82,10 +82,10 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 	reading.Group = r.from.Group
 	var warnings strings.Builder // they would mix with the progress
 	if !r.older {
-		err = checkMostComplete(&warnings, kept, reading, len(r.groups) == 0)
+		err = cmp.Or(checkMostComplete(&warnings, kept, reading, len(r.groups) == 0), checkEnd(whole, kept))
 	}
-	if whole[0].Missing != nil {
-		fmt.Fprintf(&warnings, "millrace: warning: the end of the log is missing, and the rest is used: %s\n", oneLine(whole[0].Missing.Error()))
+	if err == nil && whole[0].Missing != nil {
+		warnf(&warnings, "the end of the log is missing, and the rest is used: %s", whole[0].Missing)
 	}
 	end()
 	fmt.Fprint(stderr, &warnings)
@@ -111,7 +111,7 @@ func (r *recovery) run(stdout, stderr io.Writer) error {
 		made.Last, made.Groups = kept[0].Last.Index, nil
 	}
 	if len(made.NeedsFiles) > 0 {
-		fmt.Fprintf(stderr, "millrace: warning: %s; give the new node a copy of the old node's before you start it\n", stateFilesWarning(made.NeedsFiles))
+		warnf(stderr, "%s; give the new node a copy of the old node's before you start it", stateFilesWarning(made.NeedsFiles))
 	}
 	return r.print(stdout, made)
 }

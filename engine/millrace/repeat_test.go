@@ -287,6 +287,7 @@ func TestRestoreRefusedByFormerLeader(t *testing.T) {
 	nodes.put("two")
 
 	c := cluster{timeout: 30 * time.Second, at: []string{nodes.admin(1), nodes.admin(2), nodes.admin(3)}}
+	c.bearer.token = testToken
 	if err := c.connect(); err != nil {
 		t.Fatal(err)
 	}

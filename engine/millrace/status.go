@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/admin"
+	"github.com/millrace/millrace/internal/brief"
 )
 
 func statusCommand() *cobra.Command {
@@ -132,7 +132,7 @@ func (c *cluster) reports(ctx context.Context, stderr io.Writer, names []string,
 			}
 			err = unready(reports)
 		}
-		if !wait || errors.As(err, new(*usageError)) {
+		if !wait || isFinal(err) {
 			return nil, err
 		}
 		if time.Since(began) > c.timeout {
@@ -272,7 +272,7 @@ func (r *report) write(w io.Writer, named bool) {
 		if r.Leader != 0 { // only a leader knows
 			behind = fmt.Sprint(m.Behind)
 		}
-		t.AppendRow(table.Row{m.ID, m.role(), oneLine(m.Address), behind, oneLine(m.condition())})
+		t.AppendRow(table.Row{m.ID, cell(m.role()), cell(m.Address), behind, cell(m.condition())})
 		taken = max(taken, len(m.Address))
 	}
 	for _, v := range r.others {
@@ -286,7 +286,7 @@ func (r *report) write(w io.Writer, named bool) {
 				state = "the member with this ID has another data directory: stop this one, which belongs to a cluster of its own"
 			}
 		}
-		t.AppendRow(table.Row{v.status.Node, "no member", oneLine(v.status.Address), "", oneLine(state)})
+		t.AppendRow(table.Row{v.status.Node, "no member", cell(v.status.Address), "", cell(state)})
 		taken = max(taken, len(v.status.Address))
 	}
 	writeTable(w, t, taken+34, table.ColumnConfig{Name: "behind", Align: text.AlignRight})
@@ -362,7 +362,7 @@ func writeGroups(w io.Writer, reports []*report) {
 			unready++
 		}
 		list := strings.Join(members, " ")
-		t.AppendRow(table.Row{r.Group, leader, list, oneLine(state)})
+		t.AppendRow(table.Row{r.Group, leader, cell(list), cell(state)})
 		taken = max(taken, len(list))
 	}
 	outlook := "any one node may fail"
@@ -383,6 +383,9 @@ func writeGroups(w io.Writer, reports []*report) {
 		fmt.Fprintln(w, stuckAdvice)
 	}
 }
+
+// cell returns a server's text for a table, where its length would pad every row.
+func cell(text string) string { return oneLine(brief.Text(text)) }
 
 func newTable(columns ...any) table.Writer {
 	t := table.NewWriter()
@@ -438,10 +441,7 @@ func (m *reportMember) condition() string {
 
 // widthOf returns the columns of a terminal, and 0 for anything else.
 func widthOf(w io.Writer) int {
-	if out, ok := w.(*output); ok {
-		w = out.Writer
-	}
-	f, ok := w.(*os.File)
+	f, ok := fileOf(w)
 	if !ok {
 		return 0
 	}

@@ -64,7 +64,7 @@ func (c *cluster) stillWaiting(ctx context.Context, suspects map[engine.GroupID]
 		addresses[r.leader.address] = true
 	}
 	waiting := map[engine.GroupID]*report{}
-	for _, node := range c.askAll(ctx, slices.Collect(maps.Keys(addresses))) {
+	for _, node := range c.askAll(ctx, slices.Collect(maps.Keys(addresses)), new(budget)) {
 		for i := range node.groups {
 			now := &node.groups[i]
 			if r := suspects[now.Group]; r != nil && noProgress(&r.leader.status, now) {

@@ -18,10 +18,12 @@ import (
 // answering is a node that answers each request with the function's status.
 type answering func() admin.Status
 
-func (a answering) RoundTrip(*http.Request) (*http.Response, error) {
+func (a answering) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	err := json.NewEncoder(w).Encode(a())
-	return w.Result(), err
+	answer := w.Result()
+	answer.Request = r
+	return answer, err
 }
 
 func waitingLeader(group engine.GroupID) admin.Status {

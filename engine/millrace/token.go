@@ -3,9 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
-	"io"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,8 +15,8 @@ import (
 // bearer decides which requests get the token.
 //
 // The addresses of members are partly guesses, and so is the default of --at, so another program or
-// another cluster may listen there. Such an address gets the token only after it has asked for that
-// of this cluster.
+// another cluster may listen there. Such an address gets the token only after it has named this
+// cluster.
 type bearer struct {
 	file  string // set by --token-file
 	token trust.Token
@@ -44,18 +42,9 @@ func (b *bearer) load() (err error) {
 }
 
 func readToken(name string) (trust.Token, error) {
-	f, err := os.Open(name)
+	text, err := readSmallFile(name, 2*trust.TokenBytesMax) // leaves room for white space
 	if err != nil {
-		return "", errors.Unwrap(err) // the caller names the file
-	}
-	defer f.Close()
-	const fileBytesMax = 2 * trust.TokenBytesMax // leaves room for white space
-	text, err := io.ReadAll(io.LimitReader(f, fileBytesMax+1))
-	switch {
-	case err != nil:
-		return "", errors.Unwrap(err)
-	case len(text) > fileBytesMax:
-		return "", usagef("the file has more than %d bytes, want one line with the token", fileBytesMax)
+		return "", err
 	}
 	return trust.ParseToken(string(text))
 }
@@ -67,28 +56,34 @@ func (b *bearer) belongsTo(cluster string) {
 	b.wanted = trust.Challenge(cluster)
 }
 
-// sign adds the token to a request for an address, if that may have it.
-func (b *bearer) sign(r *http.Request, address string) {
+// mayGoTo reports whether there is a token, and a request for an address may have it.
+func (b *bearer) mayGoTo(address string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	// The cluster is unknown only while no group is open at the addresses in --at.
 	asked := strings.HasPrefix(b.challenges[address], cmp.Or(b.wanted, trust.ChallengePrefix))
-	if b.token != "" && (asked || slices.Contains(b.named, address)) {
-		r.Header.Set("Authorization", b.token.Authorization())
-	}
+	return b.token != "" && (asked || slices.Contains(b.named, address))
 }
 
-// note remembers which token an address has asked for.
-func (b *bearer) note(address string, answer *http.Response) {
+// note remembers which token an answer from an address has asked for, if any.
+func (b *bearer) note(address string, answer *http.Response, challenge string) {
+	if challenge == "" || isRedirected(answer) {
+		return
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.challenges == nil {
 		b.challenges = map[string]string{}
 	}
-	b.challenges[address] = ""
-	if !isRedirected(answer) {
-		b.challenges[address] = answer.Header.Get("WWW-Authenticate")
+	b.challenges[address] = challenge
+}
+
+// hide removes the token from a server's text. Some error pages repeat the request's headers.
+func (b *bearer) hide(text string) string {
+	if b.token == "" {
+		return text
 	}
+	return strings.ReplaceAll(text, string(b.token), "TOKEN")
 }
 
 func isRedirected(answer *http.Response) bool { return answer.Request.Response != nil }

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+)
+
+// balancer behaves like nginx: it gives each request to the next node, drops trailers, and refuses
+// a body above a limit. The nodes publish no address that the command could use instead.
+func (c *running) balancer(bytesMax int, ids ...int) string {
+	var turn atomic.Int64
+	return fake(c.T, "", func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err != nil || len(body) > bytesMax {
+			http.Error(w, "too large", http.StatusRequestEntityTooLarge)
+			return
+		}
+		passed := httptest.NewRequest(r.Method, "http://127.0.0.1"+r.URL.RequestURI(), bytes.NewReader(body))
+		passed.Header = r.Header
+		answer := httptest.NewRecorder()
+		c.nodes[ids[int(turn.Add(1)-1)%len(ids)]].web.Handler.ServeHTTP(answer, passed)
+		w.WriteHeader(answer.Code)
+		_, _ = answer.Body.WriteTo(w)
+	})
+}
+
+func TestBehindALoadBalancer(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2, func(c *running) { c.steady = true })
+	state, backup := strings.Repeat("x", 2000), filepath.Join(c.dir, "backup")
+	c.put(state)
+	if out, _ := millrace(t, 0, "lift-floor", "2", "--accept-loss", "--at", c.balancer(1<<20, 2, 1)); !strings.HasPrefix(out, "node 2 ") {
+		t.Errorf("lift-floor 2 prints %q", out)
+	}
+	millrace(t, 0, "snapshot", "2", "--at", c.balancer(1<<20, 2, 1))
+	if taken := c.nodes[1].raft.Metrics().Snapshots.Taken; taken != 0 {
+		t.Errorf("node 1 took %d snapshots in place of node 2", taken)
+	}
+	millrace(t, 0, "backup", backup, "--at", c.balancer(1<<20, 1, 2))
+	c.put("later")
+	if _, says := millrace(t, exitUsage, "restore", backup, "--at", c.balancer(1000, 1)); !strings.Contains(says, "a proxy limits the size") {
+		t.Errorf("through a proxy with a low limit, restore says %q", says)
+	}
+	c.wantState(2, state+" later")
+	millrace(t, 0, "restore", backup, "--at", c.balancer(1<<20, 1, 2))
+	c.wantState(2, state)
+}
+
+// TestOlderNodesBehindALoadBalancer: they ignore the node that a request names, so the command
+// prefers a member's own address, and otherwise reports who has answered.
+func TestOlderNodesBehindALoadBalancer(t *testing.T) {
+	t.Parallel()
+	answers := func(id int) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"node": %d}`, id) }
+	}
+	const status = `{"cluster": "a", "node": 2, "address": "b:1", "members": [{"id": 2, "address": "b:1", "admin": %q}]}`
+	own := fake(t, fmt.Sprintf(status, ""), answers(2))
+	millrace(t, 0, "lift-floor", "2", "--at", fake(t, fmt.Sprintf(status, own), answers(1)))
+	_, says := millrace(t, exitUsage, "lift-floor", "2", "--at", fake(t, fmt.Sprintf(status, ""), answers(1)))
+	if !strings.Contains(says, "node 1 has carried out the request for node 2") {
+		t.Errorf("it says %q", says)
+	}
+}

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// oneLine makes a text from a user, a file or a server safe to print on one line. It escapes
+// control codes and bytes that are not UTF-8, and changes nothing else, so it may be applied twice.
+func oneLine(text string) string {
+	var b strings.Builder
+	for len(text) > 0 {
+		r, n := utf8.DecodeRuneInString(text)
+		if isControl(r) || (r == utf8.RuneError && n == 1) {
+			b.WriteString(strings.Trim(strconv.QuoteToASCII(text[:n]), `"`))
+		} else {
+			b.WriteString(text[:n])
+		}
+		text = text[n:]
+	}
+	return b.String()
+}
+
+// warnf prints a warning on one line.
+func warnf(w io.Writer, format string, args ...any) {
+	fmt.Fprintln(w, "millrace: warning:", oneLine(fmt.Sprintf(format, args...)))
+}
+
+// printJSON writes a value on a line. It escapes the control codes that encoding/json leaves, such
+// as U+009B, which a terminal takes for the start of a command.
+func printJSON(w io.Writer, v any) error {
+	var encoded, line bytes.Buffer
+	out := json.NewEncoder(&encoded)
+	out.SetEscapeHTML(false)
+	if err := out.Encode(v); err != nil {
+		return err
+	}
+	for _, r := range encoded.String() {
+		if r == '\n' || !isControl(r) {
+			line.WriteRune(r)
+			continue
+		}
+		for _, unit := range utf16.AppendRune(nil, r) {
+			fmt.Fprintf(&line, `\u%04x`, unit)
+		}
+	}
+	_, err := line.WriteTo(w)
+	return err
+}
+
+// readable returns text as it is, except for control codes, which are escaped. Anything else
+// becomes hex digits.
+func readable(data []byte) string {
+	if !utf8.Valid(data) {
+		return "hex:" + hex.EncodeToString(data)
+	}
+	text := string(data)
+	if strings.IndexFunc(text, isControl) < 0 {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		switch {
+		case r == '\n':
+			b.WriteString(`\n`)
+		case r == '\t':
+			b.WriteString(`\t`)
+		case isControl(r) && r < 0x10000:
+			fmt.Fprintf(&b, `\u%04x`, r)
+		case isControl(r):
+			fmt.Fprintf(&b, `\U%08x`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// isControl reports whether a terminal may not show a character as text. The joiners are part of
+// words and emoji.
+func isControl(r rune) bool { return !unicode.IsGraphic(r) && r != '\u200c' && r != '\u200d' }
