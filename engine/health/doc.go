@@ -5,7 +5,8 @@
 //
 // Each handler answers 200 and "ok", or 503 and the reason, as plain text. It answers within a
 // second, the default timeout of probes in Kubernetes. [engine.Raft.Ready] and [engine.Raft.Alive]
-// do the same as calls.
+// do the same as calls. Probes need no credential, so a reason never quotes the state machine's
+// error, which may contain data.
 //
 // Ready says whether to send clients to the node, and whether a rolling update may go on to the
 // next node. Alive fails only if a restart of the process could help.

@@ -1,6 +1,9 @@
 package health
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -83,4 +86,14 @@ func TestHandlersOfAHost(t *testing.T) {
 	}
 	wantAnswer(t, "closed", HostReady(host), 503, "stopped")
 	wantAnswer(t, "closed", HostAlive(host), 503, "stopped")
+}
+
+func TestReasonQuotesNoCommand(t *testing.T) {
+	failed := &engine.StateMachineError{Call: "Apply", First: 8, Last: 8, Cause: errors.New("unknown command secret")}
+	w := httptest.NewRecorder()
+	stopped := handler(func(context.Context) error { return fmt.Errorf("node stopped: %w", failed) })
+	stopped.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/", nil))
+	if got := w.Body.String(); strings.Contains(got, "secret") || !strings.Contains(got, "node stopped: state machine failed on entries 8 to 8") {
+		t.Errorf("a probe reads %q", got)
+	}
 }

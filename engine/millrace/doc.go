@@ -19,6 +19,9 @@
 //	millrace lift-floor [NODE...]       show why nodes with restored disks don't vote; --accept-loss lets them vote
 //	millrace delete-group --group ID    show which hosts have a group; --accept-loss deletes it on all of them
 //
+// All but status need a credential: the nodes' token, in the environment variable MILLRACE_TOKEN or
+// in --token-file, or a certificate of the cluster, in --cert.
+//
 // The command finds the members by the URLs that they publish in [engine.Config].MemberData.
 // Without those, it assumes the same offset between the Raft port and the HTTP port on every node.
 //
@@ -55,9 +58,9 @@
 //	0    done
 //	1    failed: no node answers, a directory can't be read or written, its data is damaged, or its node is running
 //	2    a command, an argument or a flag is wrong, the cluster refuses it, or the requested data does not exist
-//	3    recover found another directory that holds more data
+//	3    recover would leave out data that may still exist
 //
 // Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a
-// running cluster. describe.go turns what the engine returns about files into output. stuck.go
-// finds leaders that commit nothing.
+// running cluster, with request.go, token.go and limits.go. describe.go turns what the engine returns
+// about files into output, and text.go escapes it. stuck.go finds leaders that commit nothing.
 package main
