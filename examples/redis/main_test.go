@@ -20,6 +20,9 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
+// token admits operators. The nodes and command millrace find it in the environment.
+const token = "the token of these tests"
+
 // TestMain runs the tests, or a node if a test has started this program again for that.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == "node" {
@@ -27,6 +30,7 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	os.Setenv("MILLRACE_TOKEN", token)
 	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
 }
 

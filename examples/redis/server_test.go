@@ -117,6 +117,28 @@ func TestLostDisk(t *testing.T) {
 	dial(t, "tcp", fresh.listen).expect("get key7", `"7x"`)
 }
 
+// TestEmptyNodesWait: two nodes start without their data while the third is down.
+func TestEmptyNodesWait(t *testing.T) {
+	nodes := start(t, 3, 0)
+	dial(t, "tcp", nodes[0].listen).expect("set k v", "+OK")
+	for _, p := range nodes {
+		p.stop()
+	}
+	empty := t.TempDir()
+	for _, p := range nodes[1:] {
+		p.dir, p.timeout = empty, 3*time.Second // enough for an election
+		p.start()
+	}
+	if got := dial(t, "tcp", nodes[1].listen).ask("exists k"); !strings.HasPrefix(got, "-TRYAGAIN") {
+		t.Errorf("an empty node answers %s, want TRYAGAIN", got)
+	}
+	for _, p := range nodes[1:] {
+		if members := p.node.groups[0].raft.Membership().Nodes; len(members) > 0 {
+			t.Errorf("node %d has formed a cluster of %v", p.id, members)
+		}
+	}
+}
+
 // TestLostQuorum: the data of one node is enough for a new cluster, to which nodes can be added.
 func TestLostQuorum(t *testing.T) {
 	nodes, millrace := start(t, 3, 0), tool(t)

@@ -41,7 +41,8 @@ func TestStopAnswersOperators(t *testing.T) {
 	node := start(t, 1, 0)[0]
 	conn := dial(t, "tcp", node.admin)
 	// The server sends "100 Continue" once the handler runs.
-	fmt.Fprint(conn, "POST /millrace/v1/transfer?group=1 HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+	fmt.Fprint(conn, "POST /millrace/v1/transfer?group=1 HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer "+token+"\r\n"+
+		"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")
 	responses := bufio.NewReader(conn)
 	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusContinue {
 		t.Fatal(response, err)

@@ -19,7 +19,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unicode/utf8"
 
 	"github.com/tidwall/btree"
 
@@ -29,6 +28,9 @@ import (
 // shards is the number of groups that keys are spread over. Groups with higher IDs are created by
 // hand.
 const shards = 4
+
+// founders is the number of hosts that have a new shard: hosts 1 to 3.
+const founders = 3
 
 // shard is the state machine of one group: the values of its keys.
 type shard struct {
@@ -70,28 +72,15 @@ func (s saved) write(w io.Writer) error {
 }
 
 // encode returns an array of keys and values in base64, since a JSON string can hold only UTF-8.
-// A state that is all text becomes an object instead, which earlier versions can read too.
 func (s saved) encode() ([]byte, error) {
-	if s.isText() {
-		return json.Marshal(maps.Collect(s.values.Scan))
-	}
-	var pairs [][2][]byte
+	pairs := [][2][]byte{}
 	for key, value := range s.values.Scan {
 		pairs = append(pairs, [2][]byte{[]byte(key), []byte(value)})
 	}
 	return json.Marshal(pairs)
 }
 
-func (s saved) isText() bool {
-	for key, value := range s.values.Scan {
-		if !utf8.ValidString(key) || !utf8.ValidString(value) {
-			return false
-		}
-	}
-	return true
-}
-
-// decode reads both forms that [saved.encode] writes.
+// decode reads the array that [saved.encode] writes, or the JSON object of an older snapshot.
 func decode(state []byte) (map[string]string, error) {
 	values := map[string]string{}
 	if !bytes.HasPrefix(state, []byte("[")) {
@@ -264,6 +253,14 @@ func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io
 	cfg := engine.HostConfig{Config: engine.Config{
 		NodeID: id, ClusterID: "shards", Dir: fmt.Sprintf("%s/%d", dir, id), Listen: s.nodes[id-1].Address,
 	}}
+	// With Join, empty hosts form the shards only once all three have said that they have no data:
+	// one that is down may have the keys. Host 4 must not join by itself, since it waits for a move.
+	if id <= founders {
+		for _, n := range s.nodes[:founders] {
+			cfg.Join = append(cfg.Join, n.Address)
+		}
+		cfg.JoinExpect = founders
+	}
 	collector, registry := observe(&cfg)
 	var err error
 	if s.host, err = engine.OpenHost(cfg); err != nil {

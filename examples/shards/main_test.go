@@ -2,9 +2,11 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -16,7 +18,11 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 )
 
+// token admits operators. The nodes and command millrace find it in the environment.
+const token = "the token of these tests"
+
 func TestMain(m *testing.M) {
+	os.Setenv("MILLRACE_TOKEN", token)
 	testenv.Prepare()
 	loadTime = 100 * time.Millisecond
 	m.Run()
@@ -101,6 +107,24 @@ func TestShards(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Two hosts start without their data while the third, which has it, is down.
+func TestEmptyHostsWait(t *testing.T) {
+	t.Parallel()
+	port, dir := basePort(t), t.TempDir()
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second) // enough for an election
+	defer cancel()
+	var running sync.WaitGroup
+	for _, id := range []engine.NodeID{2, 3} {
+		running.Go(func() {
+			var said strings.Builder
+			if err := run(ctx, id, port, port+4, dir, strings.NewReader("colour\n"), &said); err != nil || said.Len() > 0 {
+				t.Errorf("host %d says %q and ends with %v, want that it waits for host 1", id, &said, err)
+			}
+		})
+	}
+	running.Wait()
 }
 
 // move moves shard 2. Its leader does it, and the others say that they can't.

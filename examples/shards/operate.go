@@ -43,17 +43,25 @@ func (s *store) open(ctx context.Context) error {
 	// Don't wait for the shards that were created later: one that was deleted while this host was
 	// down never gets a leader.
 	for _, group := range groups[:shards] {
-		if err := s.form(ctx, group); err != nil {
+		if err := s.await(ctx, group); err != nil {
 			return err
-		}
-		if in := s.member(group); in != nil {
-			if _, err := in.raft.WaitLeader(ctx); err != nil && !errors.As(err, new(*engine.RemovedError)) {
-				return err
-			}
 		}
 	}
 	// Goroutine: spreads leaders and deletes shards; ends with ctx.
 	go s.tend(ctx, left)
+	return nil
+}
+
+// await waits until a shard has a leader, unless this host is not meant to have the shard.
+func (s *store) await(ctx context.Context, group engine.GroupID) error {
+	raft, open := s.host.Group(group)
+	expected := s.host.NodeID() <= founders && !s.host.IsRemoved(group)
+	if !open || (!expected && s.member(group) == nil) {
+		return nil
+	}
+	if _, err := raft.WaitLeader(ctx); !errors.As(err, new(*engine.RemovedError)) {
+		return err
+	}
 	return nil
 }
 
@@ -67,14 +75,14 @@ func (s *store) join(ctx context.Context, group engine.GroupID) (err error) {
 	return err
 }
 
-// form gives an open group its first members, unless it has some. All hosts must name the same
-// ones.
+// form gives a new shard its first members, unless it has some. All hosts must name the same ones.
+// Unlike Join, it doesn't wait for a host that is down, so it is only for an operator's order.
 func (s *store) form(ctx context.Context, group engine.GroupID) error {
 	raft, open := s.host.Group(group)
-	if !open || s.host.NodeID() > 3 {
+	if !open || s.host.NodeID() > founders {
 		return nil
 	}
-	if err := raft.Initialize(ctx, engine.NewMembership(s.nodes[:3]...)); !errors.Is(err, engine.ErrInitialized) {
+	if err := raft.Initialize(ctx, engine.NewMembership(s.nodes[:founders]...)); !errors.Is(err, engine.ErrInitialized) {
 		return err
 	}
 	return nil

@@ -8,8 +8,13 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-func TestSnapshotKeepsItsFormatAndItsMoment(t *testing.T) {
-	for _, released := range []string{`{}`, `{"a":"1","b":"\u003c"}`, `[["/w==","MQ=="]]`} {
+func TestSnapshotReadsBothFormsAndKeepsItsMoment(t *testing.T) {
+	for released, want := range map[string]string{
+		`{}`:                     `[]`,
+		`{"a":"1","b":"\u003c"}`: `[["YQ==","MQ=="],["Yg==","PA=="]]`,
+		`[]`:                     `[]`,
+		`[["/w==","MQ=="]]`:      `[["/w==","MQ=="]]`,
+	} {
 		s := &shard{group: 1}
 		if err := s.Restore(strings.NewReader(released)); err != nil {
 			t.Fatal(err)
@@ -22,8 +27,8 @@ func TestSnapshotKeepsItsFormatAndItsMoment(t *testing.T) {
 			t.Fatal(err)
 		}
 		var written strings.Builder
-		if _, err := source.WriteTo(&written); err != nil || written.String() != released {
-			t.Errorf("wrote %s, %v; want %s", &written, err, released)
+		if _, err := source.WriteTo(&written); err != nil || written.String() != want {
+			t.Errorf("wrote %s, %v; want %s", &written, err, want)
 		}
 	}
 }
