@@ -73,10 +73,17 @@ const retryPause = 50 * time.Millisecond
 // certificateFlags adds the flags for TLS.
 func certificateFlags(flags *flag.FlagSet) *engine.TLS {
 	files := &engine.TLS{}
-	flags.StringVar(&files.Certificate, "cert", "", "`file` with the certificate of this node or client, for TLS; needs -key and -ca")
-	flags.StringVar(&files.Key, "key", "", "`file` with its private key")
-	flags.StringVar(&files.Authorities, "ca", "", "`file` with the certificates of the authorities")
+	flags.StringVar(&files.Certificate, "cert", "", "`file` with the certificate of this node or client, for TLS")
+	flags.StringVar(&files.Key, "key", "", "`file` with its private key (default: that of -cert)")
+	flags.StringVar(&files.Authorities, "ca", "", "`file` with the certificates of the authorities (default: that of -cert)")
 	return files
+}
+
+// completeFiles lets one file hold a certificate, its key and the authorities, as command millrace
+// does.
+func completeFiles(files *engine.TLS) {
+	byDefault(&files.Key, files.Certificate)
+	byDefault(&files.Authorities, files.Certificate)
 }
 
 // call runs a client command and prints the answer.
@@ -90,21 +97,12 @@ func call(ctx context.Context, name string, args []string) error {
 	}
 	c := &client{nodes: strings.Split(*list, ","), timeout: *timeout, patience: patienceDefault}
 	if *files != (engine.TLS{}) {
+		completeFiles(files)
 		config, err := admin.ClientTLS(*files)
 		if err != nil {
 			return err
 		}
 		c.secure = &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
-	}
-	if old, is := releasedCommands[name]; is {
-		if flags.NArg() != old.arguments {
-			return fmt.Errorf("%s with arguments %.100q, want %d", name, flags.Args(), old.arguments)
-		}
-		answer, err := old.run(c, ctx, flags.Args())
-		if err == nil {
-			fmt.Println(answer)
-		}
-		return err
 	}
 	r, err := requestOf(name, flags.Args())
 	if err != nil {
@@ -152,8 +150,6 @@ type reply struct {
 func (r reply) isFinal() bool {
 	switch r.code {
 	case http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return false
-	case http.StatusConflict: // another change of members is in progress
 		return false
 	}
 	return r.err == nil

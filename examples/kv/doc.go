@@ -15,6 +15,5 @@
 // Read store.go first: it is the state machine, with its commands and snapshots. server.go turns
 // requests into proposals and reads, and errors into HTTP statuses. guard.go keeps out clients that
 // could block others, within the limit from descriptors_unix.go. main.go has the commands and their
-// flags, released.go those that command millrace has replaced. README.md shows how to run a
-// cluster. Command engine/millrace operates it.
+// flags. README.md shows how to run a cluster. Command engine/millrace operates it.
 package main

@@ -28,7 +28,9 @@ func TestWebPagesAreKeptOut(t *testing.T) {
 		want                     int
 	}{
 		{"another page", "PUT", "127.0.0.1:8001", keyPath("k"), http.Header{"Origin": {"https://example.com"}}, 403},
-		{"another page, operating", "POST", "127.0.0.1:8001", "/millrace/v1/transfer", http.Header{"Origin": {"https://example.com"}}, 403},
+		{"another page, operating", "POST", "127.0.0.1:8001", "/millrace/v1/transfer", http.Header{"Origin": {"https://example.com"}}, 401},
+		{"a backup without a credential", "POST", "127.0.0.1:8001", "/millrace/v1/backup", nil, 401},
+		{"a change of members beside package admin", "DELETE", "127.0.0.1:8001", "/nodes/3", nil, 404},
 		{"a page whose name leads here", "GET", "example.com:8001", keyPath("k"), nil, 403},
 		{"a page whose name leads here, operating", "GET", "example.com:8001", "/millrace/v1/status", nil, 403},
 		{"a client that knows the node's name", "GET", "KV1.internal:8001", keyPath("k"), nil, 200},

@@ -13,11 +13,12 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/admin"
@@ -60,10 +61,6 @@ func run(ctx context.Context, args []string) error {
 		return nil
 	case args[0] == "serve":
 		return serve(ctx, args[1:])
-	case args[0] == "examine":
-		return examine(args[1:])
-	case args[0] == "recover":
-		return recoverNode(args[1:])
 	}
 	return call(ctx, args[0], args[1:])
 }
@@ -78,10 +75,11 @@ func serve(ctx context.Context, args []string) error {
 	advertise := flags.String("advertise", "", "`address` at which the other nodes reach this one, if that is not -listen")
 	httpAddress := flags.String("http", "", "`address` for clients (default 127.0.0.1:8000+ID)")
 	url := flags.String("url", "", "`URL` at which clients reach this node, such as http://10.0.0.1:8001, for the other nodes to tell command millrace; versions before 0.6 can't be members afterwards")
+	probes := flags.String("probes", "", "another `address` for /readyz and /livez alone, without TLS, for probes that have no certificate")
 	names := flags.String("names", "", "`hosts`, NAME,..., that clients may use for this node besides its IP addresses and localhost")
 	files := certificateFlags(flags)
 	insecure := flags.Bool("insecure", false, "allow addresses beyond loopback without TLS, although anyone who reaches them can read and change everything")
-	first := flags.String("init", "", "`nodes` of a new cluster, ID=ADDRESS,...; needed on one of them, once: later, a node that lost its disk may begin an empty cluster while others are down; -join waits for them")
+	first := flags.String("init", "", "`nodes` of a new cluster, ID=ADDRESS,...; needed on one of them, which forms the cluster once all run")
 	join := flags.String("join", "", "`addresses` of all nodes, HOST:PORT,..., instead of -init; the same command then starts every node")
 	expect := flags.Int("expect", 0, "`number` of nodes that form a new cluster, with -join")
 	every := flags.Uint64("snapshot-entries", 10000, "`entries` between two snapshots, and kept in the log for nodes that were away; 0: by size, for a large state")
@@ -110,6 +108,7 @@ func serve(ctx context.Context, args []string) error {
 		}
 	}
 	secure := *files != engine.TLS{}
+	completeFiles(files)
 	clients, err := clientAddress(*httpAddress, *insecure || secure)
 	if err != nil {
 		return err
@@ -140,13 +139,78 @@ func serve(ctx context.Context, args []string) error {
 	}
 	collector.Attach(node)
 	prometheus.MustRegister(collector)
+	tasks, ctx := errgroup.WithContext(ctx)
+	ctx, stop := context.WithCancel(ctx)
+	// Goroutine: serves clients until ctx ends or the node stops; awaited below.
+	tasks.Go(func() error {
+		defer stop()
+		return answerClients(ctx, clients, &server{node, store, called}, protected, *clientsMax)
+	})
+	if *probes != "" {
+		// Goroutine: serves probes until ctx ends; awaited below.
+		tasks.Go(func() error { return answerProbes(ctx, *probes, node) })
+	}
 	if len(members) > 0 {
-		err = node.Initialize(ctx, engine.NewMembership(members...))
+		// Goroutine: forms the cluster, unless ctx ends first; awaited below.
+		tasks.Go(func() error { return form(ctx, node, members) })
 	}
-	if err == nil || errors.Is(err, engine.ErrInitialized) {
-		err = answerClients(ctx, clients, &server{node, store, called}, protected, *clientsMax)
-	}
+	err = tasks.Wait()
 	return errors.Join(err, node.Close())
+}
+
+// form creates the cluster of -init once all its nodes run, unless this node has a cluster by then.
+// A node that is down may have the data, and only a node that runs can reject one that has lost its
+// disk. Without the wait, two empty nodes would form a new cluster beside the real one.
+func form(ctx context.Context, node *engine.Raft, members []engine.Node) error {
+	retry := time.NewTicker(100 * time.Millisecond)
+	defer retry.Stop()
+	isDown := func(n engine.Node) bool { return n.ID != node.NodeID() && !listens(ctx, n.Address) }
+	var awaited engine.NodeID
+	for len(node.Membership().Nodes) == 0 {
+		i := slices.IndexFunc(members, isDown)
+		if i < 0 {
+			err := node.Initialize(ctx, engine.NewMembership(members...))
+			if errors.Is(err, engine.ErrInitialized) || ctx.Err() != nil {
+				return nil
+			}
+			return err
+		}
+		if members[i].ID != awaited {
+			awaited = members[i].ID
+			fmt.Fprintf(os.Stderr, "kv: -init waits for node %d at %s\n", awaited, members[i].Address)
+		}
+		select {
+		case <-retry.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return nil
+}
+
+// listens reports whether an address accepts connections.
+func listens(ctx context.Context, address string) bool {
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address)
+	return err == nil && conn.Close() == nil
+}
+
+// probesMax is the number of connections for -probes. They fit into the file descriptors that
+// [clientsPossible] reserves.
+const probesMax = 16
+
+// answerProbes serves the probes on a port of their own until ctx ends. They show nothing of the
+// data, so any address will do.
+func answerProbes(ctx context.Context, address string, node *engine.Raft) error {
+	mux := http.NewServeMux()
+	handleProbes(mux, node)
+	web := newWebServer(mux, probesMax)
+	web.Addr = address
+	// Goroutine: closes the server; returns at once.
+	defer context.AfterFunc(ctx, func() { _ = web.Close() })()
+	if err := web.ListenAndServe(); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("-probes %.100q: %w", address, err)
+	}
+	return nil
 }
 
 func isComma(r rune) bool { return r == ',' }
@@ -155,14 +219,6 @@ func byDefault(value *string, text string) {
 	if *value == "" {
 		*value = text
 	}
-}
-
-func parseID(text string) (uint64, error) {
-	id, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || id == 0 {
-		return 0, fmt.Errorf("id %.100q, want a number above 0", text)
-	}
-	return id, nil
 }
 
 // answerClients serves HTTP, with TLS unless protected is nil, until ctx ends or the node stops. It

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/engine/admin"
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/testenv"
+	"github.com/millrace/millrace/internal/trust"
 )
 
 const snapshotEntries = 50
@@ -39,6 +40,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	testenv.Prepare()
+	os.Setenv(trust.TokenVariable, "the token of these tests") // for the nodes and command millrace
 	var err error
 	if toolDir, err = os.MkdirTemp("", "kv-test-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -321,26 +323,37 @@ func TestThreeProcesses(t *testing.T) {
 	}
 }
 
+// Nodes 1 and 2 start as on the first day, without their data, while node 3, which has it, is down.
+func TestInitWaitsForAllNodes(t *testing.T) {
+	t.Parallel()
+	c := build(t)
+	c.start(1, "-init", fmt.Sprintf("1=%s,2=%s,3=%s", c.peers[1], c.peers[2], c.peers[3]))
+	c.start(2)
+	// The timeout is enough for an election.
+	c.refused("no node could complete the request", "get", []int{1, 2}, "-timeout", "4s", "color")
+	if members := c.status(1).Members; len(members) > 0 {
+		t.Errorf("node 1 has formed a cluster of %v", members)
+	}
+	if err := c.end(1, syscall.SIGTERM); err != nil {
+		t.Errorf("a node that waits ends with %v", err)
+	}
+}
+
 // TestMistakesAreNamed: errors name the mistake and the expected input.
 func TestMistakesAreNamed(t *testing.T) {
 	for want, args := range map[string][]string{
-		"usage:":                                {},
-		"unknown command \"set\"":               {"set", "a", "b"},
-		"status with arguments [\"x\"], want 0": {"status", "x"},
-		"add with arguments [\"4\"], want 2":    {"add", "4"},
-		"id \"x\", want a number":               {"remove", "x"},
-		"no directory given":                    {"examine"},
-		"-id 0, -cluster \"\"":                  {"recover"},
-		"put with 1 arguments, want 2":          {"put", "a"},
-		"-id 0":                                 {"serve"},
-		"arguments [\"now\"]":                   {"serve", "-id", "1", "now"},
-		"-init: a list of nodes with 2, ":       {"serve", "-id", "1", "-init", "1=127.0.0.1:7001,2"},
-		"listen address \"0.0.0.0:7001\" can":   {"serve", "-id", "1", "-dir", t.TempDir(), "-listen", "0.0.0.0:7001"},
-		"-http \"0.0.0.0:8001\": other machi":   {"serve", "-id", "1", "-dir", t.TempDir(), "-http", "0.0.0.0:8001"},
-		"-http \":8001\": other machines":       {"serve", "-id", "1", "-dir", t.TempDir(), "-http", ":8001"},
-		"complete the request within 1ns":       {"get", "-timeout", "1ns", "a"},
-		"get: the key is empty":                 {"get", ""},
-		"put: the key is empty":                 {"put", "", "a"},
+		"usage:":                              {},
+		"unknown command \"set\"":             {"set", "a", "b"},
+		"put with 1 arguments, want 2":        {"put", "a"},
+		"-id 0":                               {"serve"},
+		"arguments [\"now\"]":                 {"serve", "-id", "1", "now"},
+		"-init: a list of nodes with 2, ":     {"serve", "-id", "1", "-init", "1=127.0.0.1:7001,2"},
+		"listen address \"0.0.0.0:7001\" can": {"serve", "-id", "1", "-dir", t.TempDir(), "-listen", "0.0.0.0:7001"},
+		"-http \"0.0.0.0:8001\": other machi": {"serve", "-id", "1", "-dir", t.TempDir(), "-http", "0.0.0.0:8001"},
+		"-http \":8001\": other machines":     {"serve", "-id", "1", "-dir", t.TempDir(), "-http", ":8001"},
+		"complete the request within 1ns":     {"get", "-timeout", "1ns", "a"},
+		"get: the key is empty":               {"get", ""},
+		"put: the key is empty":               {"put", "", "a"},
 	} {
 		if err := run(t.Context(), args); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("kv %q: %v, want an error that says %s", args, err, want)

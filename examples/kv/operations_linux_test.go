@@ -63,6 +63,7 @@ ip link set lo up
 go() { [ "$3" = kv ] || [ "$3" = millrace ] || cp kv "$3"; }
 untilLeaderless() { until ./millrace status | grep -q 'no quorum without voters .2 3.'; do sleep 0.1; done; }
 export TZ=UTC
+unset MILLRACE_TOKEN # the page must provide one
 `
 
 // TestOperationsPage runs the manual's procedures as they stand there. Steps that begin with $ are
