@@ -37,7 +37,7 @@ spec:
     matchLabels:
       app: kv
 ---
-# The store has no passwords, and its nodes no certificates here: pods without these labels must not reach them.
+# Nodes admit only peers and clients with a certificate. This also keeps other pods from using up their connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -110,10 +110,11 @@ spec:
             - -listen=:7001
             - -advertise=$(POD).kv:7001
             - -http=:8001
+            - -probes=:9001 # the kubelet has no certificate
             - -names=kv,kv-clients
             - -join=kv-0.kv:7001,kv-1.kv:7001,kv-2.kv:7001 # add the names of further replicas
             - -expect=3 # keep it when you add or remove replicas
-            - -insecure # see the NetworkPolicy
+            - -cert=/tls/node.pem # with its key and the authority
           env:
             - name: CLUSTER
               value: kv # the name of the cluster, and of its directory in the volume
@@ -126,21 +127,23 @@ spec:
               containerPort: 7001
             - name: http
               containerPort: 8001
+            - name: probes
+              containerPort: 9001
           startupProbe: # a node reads its log before it answers
             httpGet:
               path: /livez
-              port: http
+              port: probes
             periodSeconds: 2
             failureThreshold: 900
           readinessProbe:
             httpGet:
               path: /readyz
-              port: http
+              port: probes
             periodSeconds: 2
           livenessProbe:
             httpGet:
               path: /livez
-              port: http
+              port: probes
             periodSeconds: 10
           lifecycle:
             preStop:
@@ -158,6 +161,14 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: tls
+              mountPath: /tls
+              readOnly: true
+      volumes:
+        - name: tls
+          secret:
+            secretName: kv-node # from certificates.sh
+            defaultMode: 0440
   volumeClaimTemplates:
     - metadata:
         name: data

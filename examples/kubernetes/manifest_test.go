@@ -129,4 +129,7 @@ func TestManifest(t *testing.T) {
 	if claim := m.set.Spec.VolumeClaimTemplates[0].Name; node.VolumeMounts[0].Name != claim {
 		t.Errorf("the container mounts %s, want %s", node.VolumeMounts[0].Name, claim)
 	}
+	if mount, volume := node.VolumeMounts[1], pod.Spec.Volumes[0]; mount.Name != volume.Name || mount.MountPath != "/tls" {
+		t.Errorf("the container mounts %s at %s, want %s at /tls", mount.Name, mount.MountPath, volume.Name)
+	}
 }

@@ -2,10 +2,13 @@ package kubernetes
 
 import (
 	"bytes"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -34,6 +37,8 @@ type pods struct {
 	cluster     string // the value of CLUSTER
 	dir         string
 	peers, http []string // addresses of each pod
+	probes      []string
+	secret      string // the folder that stands for the mounted Secret
 	running     map[int]*exec.Cmd
 }
 
@@ -57,15 +62,20 @@ func TestMain(m *testing.M) {
 func newPods(t *testing.T) *pods {
 	t.Helper()
 	p := &pods{T: t, node: &read(t).set.Spec.Template.Spec.Containers[0], cluster: "kv", dir: t.TempDir(), running: map[int]*exec.Cmd{}}
+	p.secret = filepath.Join(p.dir, read(t).set.Spec.Template.Spec.Volumes[0].Secret.SecretName)
+	if out, err := p.issue(); err != nil {
+		t.Fatalf("certificates.sh: %v\n%s", err, out)
+	}
 	if out, err := buildOnce(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	// The command finds the other pods by the distance between a pod's two ports, so that must not
 	// vary.
-	first := loopback.Ports(t, 2*podsMax)
+	first := loopback.Ports(t, 3*podsMax)
 	for pod := range podsMax {
-		p.peers = append(p.peers, fmt.Sprint("127.0.0.1:", first+2*pod))
-		p.http = append(p.http, fmt.Sprint("127.0.0.1:", first+2*pod+1))
+		p.peers = append(p.peers, fmt.Sprint("127.0.0.1:", first+3*pod))
+		p.http = append(p.http, fmt.Sprint("127.0.0.1:", first+3*pod+1))
+		p.probes = append(p.probes, fmt.Sprint("127.0.0.1:", first+3*pod+2))
 	}
 	t.Cleanup(func() {
 		for i := range p.running {
@@ -81,6 +91,33 @@ func newPods(t *testing.T) *pods {
 	return p
 }
 
+// issue runs certificates.sh for the cluster, with a stand-in for kubectl that keeps each Secret as
+// a folder.
+func (p *pods) issue() ([]byte, error) {
+	p.Helper()
+	if _, err := exec.LookPath("openssl"); err != nil {
+		p.Skip(err)
+	}
+	script, err := os.ReadFile("certificates.sh")
+	if err != nil {
+		p.Fatal(err)
+	}
+	shell := exec.Command("sh", "-c", `secrets=$PWD
+kubectl() {
+  case $1 in
+  get) [ ! -d "$secrets/$3" ] || echo "secret/$3" ;;
+  create) mkdir -p "$secrets/$4" && cp "${5#--from-file=}" "$secrets/$4" ;;
+  apply) cat ;;
+  *) false ;;
+  esac
+}
+`+string(script), "certificates.sh", p.cluster)
+	shell.Dir = p.dir
+	return shell.CombinedOutput()
+}
+
+func (p *pods) clientCertificate() string { return filepath.Join(p.dir, "kv-client", "client.pem") }
+
 func (p *pods) path(pod int, what string) string {
 	return filepath.Join(p.dir, fmt.Sprintf("kv-%d.%s", pod, what))
 }
@@ -92,6 +129,7 @@ func (p *pods) local(pod int, args []string) []string {
 		replace = append(replace, fmt.Sprintf("kv-%d.kv:7001", i), p.peers[i])
 	}
 	replace = append(replace, ":7001", p.peers[pod], ":8001", p.http[pod], "/data/", p.path(pod, "volume")+"/")
+	replace = append(replace, ":9001", p.probes[pod], "/tls/", p.secret+"/")
 	var local []string
 	for _, arg := range args {
 		local = append(local, strings.NewReplacer(replace...).Replace(arg))
@@ -141,6 +179,7 @@ func (p *pods) end(pod int, signal os.Signal) {
 // millrace runs a command of the README in pod 0.
 func (p *pods) millrace(args ...string) []byte {
 	p.Helper()
+	args = append(args, "--cert", "/tls/node.pem")
 	command := "/millrace " + strings.Join(args, " ")
 	if readme, err := os.ReadFile("README.md"); err != nil || !strings.Contains(string(readme), command) {
 		p.Errorf("README.md has no command %q: %v", command, err)
@@ -166,13 +205,13 @@ func (p *pods) waitVoters(count int) {
 	p.Helper()
 	for limit := time.Now().Add(time.Minute); ; {
 		var status struct{ Members []struct{ Role string } }
-		out := p.run([]string{"status", "--wait", "--json", "--at", strings.Join(p.http, ",")})
+		out := p.run([]string{"status", "--wait", "--json", "--cert", "/tls/node.pem", "--at", strings.Join(p.http, ",")})
 		if err := json.Unmarshal(out, &status); err != nil {
 			p.Fatalf("%v in %s", err, out)
 		}
 		ready, voters := true, 0
 		for pod := range p.running {
-			ready = ready && p.get(pod, p.node.ReadinessProbe.HTTPGet.Path) == http.StatusOK
+			ready = ready && p.probe(pod, p.node.ReadinessProbe) == http.StatusOK
 		}
 		for _, m := range status.Members {
 			if m.Role == "voter" {
@@ -188,10 +227,27 @@ func (p *pods) waitVoters(count int) {
 	}
 }
 
-// get returns the status of a request to a pod.
-func (p *pods) get(pod int, path string) int {
+// probe returns the status that the kubelet gets.
+func (p *pods) probe(pod int, probe *corev1.Probe) int {
+	i := slices.IndexFunc(p.node.Ports, func(port corev1.ContainerPort) bool { return port.Name == probe.HTTPGet.Port.StrVal })
+	address := p.local(pod, []string{fmt.Sprint(":", p.node.Ports[i].ContainerPort)})[0]
+	return get(http.DefaultClient, "http://"+address+probe.HTTPGet.Path)
+}
+
+// kv runs the store's client against a pod.
+func (p *pods) kv(pod int, command string, args ...string) string {
 	p.Helper()
-	answer, err := http.Get("http://" + p.http[pod] + path)
+	flags := []string{command, "-nodes", p.http[pod], "-cert", p.clientCertificate()}
+	out, err := exec.Command(filepath.Join(programDir, "kv"), append(flags, args...)...).CombinedOutput()
+	if err != nil {
+		p.Fatalf("kv %s %q: %v, %s", command, args, err, out)
+	}
+	return string(out)
+}
+
+// get returns the status of a request, or 0 if there is no response.
+func get(client *http.Client, url string) int {
+	answer, err := client.Get(url)
 	if err != nil {
 		return 0
 	}
@@ -221,7 +277,7 @@ kubectl() {
   *) false ;;
   esac
 }
-`+string(loop[1]))
+`+strings.ReplaceAll(string(loop[1]), "/tls/", p.secret+"/"))
 	bash.Dir, bash.Stderr = programDir, p.Output()
 	requests, outErr := bash.StdoutPipe()
 	done, inErr := bash.StdinPipe()
@@ -266,19 +322,11 @@ func TestOperation(t *testing.T) {
 		p.start(pod)
 	}
 	p.waitVoters(3)
-	if code := p.get(1, p.node.LivenessProbe.HTTPGet.Path); code != http.StatusOK {
+	if code := p.probe(1, p.node.LivenessProbe); code != http.StatusOK {
 		t.Errorf("the liveness probe gets %d", code)
 	}
-	put, err := http.NewRequest(http.MethodPut, "http://"+p.http[1]+"/kv?key=color", strings.NewReader("green"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	put.Host = "kv-clients"
-	answer, err := http.DefaultClient.Do(put)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatal(answer, err)
-	}
-	_ = answer.Body.Close()
+	p.kv(1, "put", "color", "green")
+	p.checkAccess(1)
 
 	// A lost volume.
 	p.end(1, syscall.SIGKILL)
@@ -299,9 +347,9 @@ func TestOperation(t *testing.T) {
 
 	// A backup by way of one forwarded port.
 	backup := p.path(0, "backup")
-	p.run([]string{"backup", backup, "--at", p.http[0]})
+	p.run([]string{"backup", backup, "--cert", p.clientCertificate(), "--at", p.http[0]})
 	p.millrace("transfer", "kv-0.kv:7001")
-	p.run([]string{"restore", backup, "--at", p.http[0]})
+	p.run([]string{"restore", backup, "--cert", p.clientCertificate(), "--at", p.http[0]})
 
 	// A lost quorum.
 	for pod := range 3 {
@@ -315,11 +363,50 @@ func TestOperation(t *testing.T) {
 	rescue := read(t).rescue.Spec.Containers[0]
 	p.run(rescue.Args)
 	p.cluster = "kv2"
+	if out, err := p.issue(); err != nil {
+		t.Fatalf("certificates.sh kv2: %v\n%s", err, out)
+	}
 	for pod := range 3 {
 		p.start(pod)
 	}
 	p.waitVoters(3)
-	if code := p.get(2, "/kv?key=color"); code != http.StatusOK {
-		t.Errorf("the value is lost: %d", code)
+	if value := p.kv(2, "get", "color"); value != "green\n" {
+		t.Errorf("the value is %q, want green", value)
+	}
+}
+
+func TestAuthorityIsNotReplacedByMistake(t *testing.T) {
+	t.Parallel()
+	p := newPods(t)
+	if err := os.RemoveAll(filepath.Join(p.dir, "kv-certificates")); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := p.issue(); err == nil || !strings.Contains(string(out), "the Secret kv-node exists") {
+		t.Errorf("without its folder, certificates.sh ends with %v\n%s", err, out)
+	}
+}
+
+// checkAccess checks that only a client with the certificate can read the key color. It calls the
+// pod by the name of the Service, and verifies that name as curl and Prometheus do.
+func (p *pods) checkAccess(pod int) {
+	p.Helper()
+	file, err := os.ReadFile(p.clientCertificate())
+	own, pairErr := tls.X509KeyPair(file, file)
+	if err := errors.Join(err, pairErr); err != nil {
+		p.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(file)
+	dial := func(network, _ string) (net.Conn, error) { return net.Dial(network, p.http[pod]) }
+	for want, shown := range map[int][]tls.Certificate{http.StatusOK: {own}, 0: nil} {
+		transport := &http.Transport{Dial: dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: shown}}
+		if got := get(&http.Client{Transport: transport}, "https://kv-clients:8001/kv?key=color"); got != want {
+			p.Errorf("with %d certificates, a read gets the status %d, want %d", len(shown), got, want)
+		}
+	}
+	for _, address := range []string{p.http[pod], p.probes[pod]} {
+		if get(http.DefaultClient, "http://"+address+"/kv?key=color") == http.StatusOK {
+			p.Errorf("%s serves a read without TLS", address)
+		}
 	}
 }
