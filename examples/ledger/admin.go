@@ -35,7 +35,7 @@ func listenAdmin(address string, config *engine.Config) (*adminServer, error) {
 	a := &adminServer{cluster: config.ClusterID}
 	if !resolved.IP.IsLoopback() {
 		if config.TLS == nil {
-			return nil, errors.New("anyone who reaches it could read and replace all data; " +
+			return nil, errors.New("anyone who reads its traffic would see the token and the backups; " +
 				"want a loopback address, such as 127.0.0.1:8301, or TLS (-cert, -key and -ca)")
 		}
 		if a.tls, err = admin.TLS(*config); err != nil {
@@ -56,7 +56,8 @@ func (a *adminServer) start(node *engine.Raft) (stop func() error) {
 	all := prometheus.Gatherers{registry, prometheus.DefaultGatherer} // the latter describes the process
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", admin.Guard(promhttp.HandlerFor(all, promhttp.HandlerOpts{})))
-	routes, listener := admin.New(node, admin.Config{}), a.listener
+	// With TLS, onlyNodes admits operators. On loopback, the handler wants MILLRACE_TOKEN.
+	routes, listener := admin.New(node, admin.Config{AlreadyAuthenticated: a.tls != nil}), a.listener
 	if a.tls != nil {
 		routes, listener = a.onlyNodes(routes), tls.NewListener(listener, a.tls)
 	}

@@ -112,10 +112,21 @@ func TestAdminBeyondLoopbackAdmitsOnlyNodes(t *testing.T) {
 	}
 }
 
-func TestAdminOnLoopbackNeedsNoCertificate(t *testing.T) {
-	address := serveAdmin(t, "127.0.0.1:0", newAuthority(t)("test/peer"))
-	if got := httpStatus(http.DefaultClient, "GET", "http://"+address+"/millrace/v1/status"); got != http.StatusOK {
-		t.Errorf("status %d", got)
+func TestAdminOnLoopbackNeedsTheToken(t *testing.T) {
+	const token = "the token of this test"
+	t.Setenv("MILLRACE_TOKEN", token)
+	routes := "http://" + serveAdmin(t, "127.0.0.1:0", newAuthority(t)("test/peer")) + admin.Path
+	if got := httpStatus(http.DefaultClient, "GET", routes+"status"); got != http.StatusOK {
+		t.Errorf("the status gets %d", got)
+	}
+	for given, want := range map[string]int{"": http.StatusUnauthorized, token: http.StatusOK} {
+		request := must(http.NewRequest("POST", routes+"backup", nil))
+		request.Header.Set("Authorization", "Bearer "+given)
+		response := must(http.DefaultClient.Do(request))
+		response.Body.Close()
+		if response.StatusCode != want {
+			t.Errorf("a backup with the token %q gets %d, want %d", given, response.StatusCode, want)
+		}
 	}
 }
 
