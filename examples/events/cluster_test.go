@@ -299,3 +299,12 @@ func TestRunEnds(t *testing.T) {
 		check(t, run(ctx, config(addresses[0], addresses[:2]), dir, addresses[2]))
 	}
 }
+
+func TestClientsBeyondLoopbackNeedInsecure(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	err := run(stopped, config("127.0.0.1:0", nil), t.TempDir(), ":0")
+	if err == nil || !strings.Contains(err.Error(), "want a loopback address, or -insecure") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"log"
 	"log/slog"
 	"net"
@@ -25,7 +26,7 @@ func main() {
 	listen := flag.String("listen", "127.0.0.1:7001", "address for the other nodes")
 	join := flag.String("join", "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003", "the -listen addresses of all nodes, at least two")
 	api := flag.String("http", "127.0.0.1:8001", "address for clients")
-	insecure := flag.Bool("insecure", false, "permit plain connections between nodes beyond loopback")
+	insecure := flag.Bool("insecure", false, "permit addresses beyond loopback, although anyone who reaches them can read and change everything")
 	flag.Parse()
 
 	cfg := config(*listen, strings.Split(*join, ","))
@@ -46,6 +47,10 @@ func run(ctx context.Context, cfg engine.Config, dir, api string) (err error) {
 	listener, err := net.Listen("tcp", api)
 	if err != nil {
 		return err
+	}
+	if !cfg.Insecure && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		err := fmt.Errorf("-http %q: anyone who reaches it could read and expire all events; want a loopback address, or -insecure", api)
+		return errors.Join(err, listener.Close())
 	}
 	s, err := open(cfg, dir)
 	if err != nil {

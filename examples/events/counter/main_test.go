@@ -25,7 +25,13 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) }
+// token admits operators. The nodes find it in the environment.
+const token = "the token of these tests"
+
+func TestMain(m *testing.M) {
+	os.Setenv("MILLRACE_TOKEN", token)
+	leaks.VerifyTestMain(m, goleak.IgnoreCurrent())
+}
 
 // TestLength keeps the documentation's promise about the size of this service.
 func TestLength(t *testing.T) {
@@ -136,7 +142,8 @@ func TestStopAnswersRequests(t *testing.T) {
 	}
 	defer conn.Close()
 	// The server sends "100 Continue" once the handler runs.
-	fmt.Fprint(conn, "POST /millrace/v1/transfer HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n")
+	fmt.Fprint(conn, "POST /millrace/v1/transfer HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer "+token+"\r\n"+
+		"Expect: 100-continue\r\nContent-Length: 2\r\n\r\n")
 	responses := bufio.NewReader(conn)
 	if response, err := http.ReadResponse(responses, nil); err != nil || response.StatusCode != http.StatusContinue {
 		t.Fatal(response, err)

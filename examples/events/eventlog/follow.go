@@ -1,7 +1,6 @@
 package eventlog
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"time"
@@ -56,7 +55,7 @@ func (l Log) Page(from uint64) (events []Event, err error) {
 		}
 		size := 0
 		for key, value := range v.Ascend(appendKey(nil, max(from, h.first)), appendKey(nil, h.next)) {
-			events = append(events, Event{binary.BigEndian.Uint64(key[1:]), timeOf(value), bytes.Clone(value[8:])})
+			events = append(events, Event{binary.BigEndian.Uint64(key[1:]), timeOf(value), value[8:]})
 			size += len(key) + len(value)
 			if size >= pageBytes {
 				break

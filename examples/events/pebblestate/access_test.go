@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -33,6 +34,48 @@ func TestLoopIgnoresItsOwnWrites(t *testing.T) {
 			}
 			return nil
 		}))
+	}
+}
+
+func TestLoopsMayChangeAndKeepTheirPairs(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	set(t, s, 1, "a=1", "b=2")
+	var kept [][]byte
+	check(t, s.Read(func(v *View) error {
+		for key, value := range v.Ascend(nil, nil) {
+			value[0] = 'x'
+			kept = append(kept, append(key, '!'), value)
+		}
+		for key := range v.Descend(nil, nil) {
+			key[0] = 'y'
+		}
+		return nil
+	}))
+	if all, err := contents(s); all != "a=1 b=2" || err != nil {
+		t.Errorf("the state is %q, %v, want it unchanged", all, err)
+	}
+	if got := string(bytes.Join(kept, nil)); got != "a!xb!x" {
+		t.Errorf("the loop has kept %q, want a!xb!x", got)
+	}
+}
+
+func TestBatchPanicsAfterItsUpdate(t *testing.T) {
+	var late *Batch
+	check(t, open(t, vfs.NewMem()).Update(idAt(1), func(b *Batch) error { late = b; return nil }))
+	for name, use := range map[string]func(){
+		"Set":         func() { late.Set(nil, nil) },
+		"Delete":      func() { late.Delete(nil) },
+		"DeleteRange": func() { late.DeleteRange(nil, nil) },
+		"Get":         func() { late.Get(nil) },
+	} {
+		func() {
+			defer func() {
+				if said, _ := recover().(string); !strings.Contains(said, "used after its Update") {
+					t.Errorf("%s panics with %q, want the mistake named", name, said)
+				}
+			}()
+			use()
+		}()
 	}
 }
 

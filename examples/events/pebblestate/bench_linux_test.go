@@ -31,7 +31,7 @@ func BenchmarkReadsBesideWrites(b *testing.B) {
 	noise, value := rand.NewChaCha8([32]byte{}), make([]byte, valueBytes)
 	write := func(b *testing.B, s *Store, i int) {
 		noise.Read(value)
-		check(b, s.Update(idAt(1), func(batch *Batch) error {
+		check(b, s.Update(idAt(nextIndex(s)), func(batch *Batch) error {
 			batch.Set(key(i), value)
 			return nil
 		}))

@@ -26,7 +26,7 @@ func countReads(fs vfs.FS, reads *atomic.Int64) vfs.FS {
 func growMemTables(t testing.TB, s *Store) {
 	command := "filler=" + strings.Repeat("x", 32<<10)
 	for range 2 * int(s.options.MemTableSize) / len(command) {
-		set(t, s, 1, command)
+		set(t, s, nextIndex(s), command)
 	}
 	_, err := s.Sync()
 	check(t, err)
@@ -87,7 +87,7 @@ func TestStoresShareOneBudgetForBlocks(t *testing.T) {
 			defer s.Close()
 			keys := sharedBlockBytes / 2 / len(value)
 			for i := range keys {
-				set(t, s, 1, fmt.Sprint(i, "=", value))
+				set(t, s, nextIndex(s), fmt.Sprint(i, "=", value))
 			}
 			_, err = s.Sync()
 			check(t, err)

@@ -32,7 +32,7 @@
 //
 // # Guarantees
 //
-//   - An update and its log ID are stored together or not at all.
+//   - An update and its log ID are stored together or not at all. Log IDs only advance.
 //   - After a power cut, the state is that of some update, no older than the last Sync or
 //     completed StartFlush. The node applies the rest again. Pebble's own write-ahead log is off,
 //     since the Raft log does its job.
@@ -92,8 +92,8 @@
 //
 // A [Writer] turns a program's own keys and values into a state. [engine.ImportState] starts a new
 // cluster from it, and [engine.Raft.Restore] loads it into a running one. If the keys can't be
-// listed in order, put them into a temporary store with Update, using any log ID, and write its
-// Snapshot instead.
+// listed in order, put them into a temporary store with Update, using the zero log ID, and write
+// its Snapshot instead.
 //
 // # Format of a state
 //
@@ -119,6 +119,6 @@
 // # Reading order
 //
 // store.go has the store, batch.go the access to keys, snapshot.go snapshots and restores,
-// format.go their bytes, memtables.go the limit of memory, cache.go the shared block cache, and
-// pace.go the pauses of pebble's background work.
+// format.go their bytes, memtables.go the limit of memory, cache.go the shared block cache,
+// pace.go the pauses of pebble's background work, and private.go the modes of its files.
 package pebblestate

@@ -10,6 +10,10 @@ var (
 	// damaged, incomplete or in another format. The stored state is unchanged.
 	ErrInvalidState = errors.New("pebblestate: invalid state")
 
+	// ErrApplied is wrapped by the error of [Store.Update] for a log ID at or below that of the
+	// state. Call Update once in each Apply, with the ID of the last entry.
+	ErrApplied = errors.New("pebblestate: the state already includes this log ID")
+
 	// ErrOrder is wrapped by the error of [Writer.Add] for a key that is not above the one before
 	// it. Sort the keys with [bytes.Compare].
 	ErrOrder = errors.New("pebblestate: keys are not in ascending order")

@@ -39,7 +39,7 @@ func (c *source) WriteTo(w io.Writer) (int64, error) {
 	defer c.store.leave()
 	out := newWriter(w, c.applied)
 	v := &View{source: func() pebble.Reader { return c.snapshot }}
-	for key, value := range v.Ascend(nil, nil) {
+	for key, value := range v.scan(nil, nil, (*pebble.Iterator).First, (*pebble.Iterator).Next) {
 		if err := out.Add(key, value); err != nil {
 			return out.sink.bytes, err
 		}
@@ -74,7 +74,7 @@ func (s *Store) replace(r io.Reader, at *engine.LogID) (err error) {
 		return err
 	}
 	defer s.leave()
-	if err := s.options.FS.MkdirAll(s.incoming, 0o755); err != nil {
+	if err := s.options.FS.MkdirAll(s.incoming, dirPerm); err != nil {
 		return err
 	}
 	t := &tables{store: s, from: []byte(keyPrefix)}

@@ -76,6 +76,8 @@ func idAt(index int) engine.LogID {
 	return engine.LogID{Leader: engine.LeaderID{Term: 2, Node: 1<<63 + 3}, Index: engine.Index(index)}
 }
 
+func nextIndex(s *Store) int { return int(s.applied.Index) + 1 }
+
 // set applies commands of notes as the entry with an index.
 func set(t testing.TB, s *Store, index int, commands ...string) {
 	t.Helper()
@@ -186,6 +188,33 @@ func TestFailedUpdateStoresNothing(t *testing.T) {
 		if got := describe(t, s); !errors.Is(err, want) || got != before {
 			t.Errorf("%v with the state %q, want %v with %q", err, got, want, before)
 		}
+	}
+}
+
+func TestUpdateRefusesAnAppliedLogID(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	set(t, s, 5, "a=1")
+	before := describe(t, s)
+	laterTerm := idAt(5)
+	laterTerm.Leader.Term++
+	for _, id := range []engine.LogID{idAt(5), idAt(4), laterTerm, {}} {
+		err := notes{s}.Apply([]engine.Entry{{ID: id, Data: []byte("a=2")}}, nil)
+		if got := describe(t, s); !errors.Is(err, ErrApplied) || got != before {
+			t.Errorf("%v: %v with the state %q, want ErrApplied with %q", id, err, got, before)
+		}
+	}
+	// A recovered cluster begins with a low term.
+	check(t, s.Update(engine.LogID{Leader: engine.LeaderID{Term: 1}, Index: 6}, func(*Batch) error { return nil }))
+}
+
+func TestOnlyAStoreWithoutANodeStaysAtTheZeroLogID(t *testing.T) {
+	s := open(t, vfs.NewMem())
+	update := func() error { return s.Update(engine.LogID{}, func(*Batch) error { return nil }) }
+	check(t, errors.Join(update(), update()))
+	_, err := s.Applied()
+	check(t, err)
+	if err := update(); !errors.Is(err, ErrApplied) {
+		t.Errorf("got %v, want ErrApplied", err)
 	}
 }
 
