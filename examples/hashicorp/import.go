@@ -31,6 +31,9 @@ type Program struct {
 	// Digest describes the whole state of an FSM, for example by a hash of its sorted contents. It
 	// must not use Snapshot, since it is there to check that.
 	Digest func(raft.FSM) (string, error)
+	// AcceptLoss permits an import although the data of a majority of the voters is missing. Writes
+	// that only those nodes had are lost.
+	AcceptLoss bool
 }
 
 // Stores has the data of one stopped node of hashicorp/raft.
@@ -49,7 +52,8 @@ type Snapshots interface {
 // Import prepares the first node of a new cluster from the directories of all stopped nodes of
 // hashicorp/raft. Each has the file raft.db and the folder snapshots, and may be read-only. Import
 // uses the node whose log is the newest. That log does not say which entries were committed, so
-// all of them take effect. See [engine.ImportState] for the rest.
+// all of them take effect. Import fails if so many directories are missing that acknowledged
+// writes may be in none of the others. See [engine.ImportState] for the rest.
 //
 // To verify the program's snapshots, Import restores one into a second FSM and compares the
 // digests. It opens no port, although cfg has the node's addresses. If Listen has no host, set
@@ -57,6 +61,9 @@ type Snapshots interface {
 func Import(cfg engine.Config, p Program, dirs ...string) error {
 	var nodes []Stores
 	for _, dir := range dirs {
+		if slices.ContainsFunc(nodes, func(n Stores) bool { return filepath.Clean(n.Name) == filepath.Clean(dir) }) {
+			return fmt.Errorf("%s is given twice, want each node's directory once", dir)
+		}
 		path := filepath.Join(dir, "raft.db")
 		if err := checkSize(path); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -103,6 +110,11 @@ func ImportStores(cfg engine.Config, p Program, nodes ...Stores) error {
 	best, err := newest(nodes)
 	if err != nil {
 		return err
+	}
+	if !p.AcceptLoss {
+		if err := checkEnough(best, len(nodes)); err != nil {
+			return err
+		}
 	}
 	fsm, err := p.NewFSM()
 	if err != nil {
@@ -207,6 +219,59 @@ func newest(nodes []Stores) (best Stores, err error) {
 		return best, fmt.Errorf("none of the %d nodes has entries or snapshots, want the members of the cluster", len(nodes))
 	}
 	return best, nil
+}
+
+// checkEnough fails if the members whose data is not given may be a majority of the voters, which
+// commits entries without the others. A store doesn't say whose it is, so they are only counted.
+func checkEnough(best Stores, given int) error {
+	members, err := lastConfiguration(best)
+	if err != nil {
+		return fmt.Errorf("%s: %w", best.Name, err)
+	}
+	voters := 0
+	for _, server := range members.Servers {
+		if server.Suffrage == raft.Voter {
+			voters++
+		}
+	}
+	if needed := len(members.Servers) - voters/2; given < needed {
+		return fmt.Errorf("the data of %d of the cluster's %d nodes may lack acknowledged writes, want that of at least %d; "+
+			"if the others are lost, set Program.AcceptLoss", given, len(members.Servers), needed)
+	}
+	return nil
+}
+
+// lastConfiguration returns the newest members that a node knows.
+func lastConfiguration(n Stores) (members raft.Configuration, err error) {
+	all, err := n.Snapshots.List()
+	if err != nil {
+		return members, err
+	}
+	var covered uint64
+	if len(all) > 0 {
+		members, covered = all[0].Configuration, all[0].Index
+	}
+	index, err := n.Logs.LastIndex()
+	for ; err == nil && index > covered; index-- {
+		var log raft.Log
+		if err := n.Logs.GetLog(index, &log); err != nil {
+			return members, fmt.Errorf("entry %d, which no snapshot contains: %w", index, err)
+		}
+		if log.Type == raft.LogConfiguration {
+			return decodeConfiguration(&log)
+		}
+	}
+	return members, err
+}
+
+// decodeConfiguration returns an error where [raft.DecodeConfiguration] panics.
+func decodeConfiguration(log *raft.Log) (members raft.Configuration, err error) {
+	defer func() {
+		if failure := recover(); failure != nil {
+			err = fmt.Errorf("entry %d is damaged: %v", log.Index, failure)
+		}
+	}()
+	return raft.DecodeConfiguration(log.Data), nil
 }
 
 func compare(a, b *raft.Log) int {
@@ -323,7 +388,9 @@ func replay(fsm raft.FSM, logs raft.LogStore, applied uint64) (uint64, error) {
 			return 0, fmt.Errorf("entry %d, which no snapshot contains: %w", applied+1, err)
 		}
 		if log.Type == raft.LogCommand {
-			apply(fsm, []*raft.Log{&log})
+			if _, err := apply(fsm, []*raft.Log{&log}); err != nil {
+				return 0, err
+			}
 		}
 	}
 	return applied, err

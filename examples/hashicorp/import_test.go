@@ -201,10 +201,53 @@ func TestImportProvesTheRoundTrip(t *testing.T) {
 		"must not share":     func() (raft.FSM, error) { return forgetful{shared}, nil },
 	} {
 		cfg := newConfig(t, loopback.Addresses(t, 1), 0)
-		err := Import(cfg, Program{newFSM, stores.Digest}, old)
+		err := Import(cfg, Program{NewFSM: newFSM, Digest: stores.Digest}, old)
 		if left, _ := os.ReadDir(cfg.Dir); err == nil || !strings.Contains(err.Error(), want) || len(left) > 0 {
 			t.Errorf("Import returns %v and leaves %d files, want %q and none", err, len(left), want)
 		}
+	}
+}
+
+func TestImportNeedsEnoughNodes(t *testing.T) {
+	voters := raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
+	withLearner := raft.Configuration{Servers: append(voters.Clone().Servers, raft.Server{ID: "d", Suffrage: raft.Nonvoter})}
+	inLog := func(data []byte) Stores {
+		logs := raft.NewInmemStore()
+		check(t, logs.StoreLogs([]*raft.Log{
+			{Term: 1, Index: 1, Type: raft.LogConfiguration, Data: data},
+			{Term: 1, Index: 2, Data: []byte("colour=blue")},
+		}))
+		return Stores{"log", logs, raft.NewInmemSnapshotStore()}
+	}
+	snapshots := raft.NewInmemSnapshotStore()
+	_, transport := raft.NewInmemTransport("")
+	sink, err := snapshots.Create(raft.SnapshotVersionMax, 8, 2, voters, 1, transport)
+	check(t, err)
+	check(t, frozen{}.Persist(sink))
+	for name, c := range map[string]struct {
+		node       Stores
+		given      int
+		acceptLoss bool
+		want       string
+	}{
+		"one of three":          {node: inLog(raft.EncodeConfiguration(voters)), given: 1, want: "want that of at least 2"},
+		"members in a snapshot": {node: Stores{"snapshot", raft.NewInmemStore(), snapshots}, given: 1, want: "want that of at least 2"},
+		"one may be a learner":  {node: inLog(raft.EncodeConfiguration(withLearner)), given: 2, want: "want that of at least 3"},
+		"damaged":               {node: inLog([]byte{0xc1}), given: 3, want: "entry 1 is damaged"},
+		"two of three":          {node: inLog(raft.EncodeConfiguration(voters)), given: 2, want: "<nil>"},
+		"the loss is accepted":  {node: inLog(raft.EncodeConfiguration(voters)), given: 1, acceptLoss: true, want: "<nil>"},
+	} {
+		p := stores
+		p.AcceptLoss = c.acceptLoss
+		err := ImportStores(newConfig(t, loopback.Addresses(t, 1), 0), p, slices.Repeat([]Stores{c.node}, c.given)...)
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
+		}
+	}
+	old := t.TempDir()
+	check(t, writeOldNode(old))
+	if err := Import(newConfig(t, loopback.Addresses(t, 1), 0), stores, old, old+"/"); err == nil || !strings.Contains(err.Error(), "twice") {
+		t.Errorf("with one directory for two nodes, Import returns %v", err)
 	}
 }
 

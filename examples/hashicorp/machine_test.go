@@ -2,12 +2,14 @@ package hashicorp
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/storagetest"
+	"github.com/millrace/millrace/internal/loopback"
 )
 
 func TestMachine(t *testing.T) {
@@ -49,12 +51,54 @@ func TestBatchesAreBounded(t *testing.T) {
 		logs = append(logs, &raft.Log{Index: i})
 	}
 	fsm := new(sizing)
-	for i, response := range apply(fsm, logs) {
+	responses, err := apply(fsm, logs)
+	check(t, err)
+	for i, response := range responses {
 		if response != uint64(i) {
 			t.Fatalf("command %d got the response %v", i, response)
 		}
 	}
 	if want := raft.DefaultConfig().MaxAppendEntries; fsm.largest != want {
 		t.Errorf("the largest batch has %d commands, want %d", fsm.largest, want)
+	}
+}
+
+// terse is a [raft.BatchingFSM] that leaves out the response to its first command.
+type terse struct{ batchingStore }
+
+func (s terse) ApplyBatch(logs []*raft.Log) []any { return s.batchingStore.ApplyBatch(logs)[1:] }
+
+func TestMissingResponseIsAnError(t *testing.T) {
+	entries := []engine.Entry{{Data: []byte("12345678a=1")}, {Data: []byte("87654321b=2")}}
+	err := NewMachine(terse{batchingStore{newStore()}}).Apply(entries, nil)
+	if err == nil || !strings.Contains(err.Error(), "1 responses, want one for each of its 2 commands") {
+		t.Errorf("Apply returns %v", err)
+	}
+}
+
+func TestWritesBesideProposeAreRefused(t *testing.T) {
+	fsm, cfg := newStore(), newConfig(t, loopback.Addresses(t, 1), 0)
+	cfg.NodeID, cfg.Join, cfg.JoinExpect = 1, nil, 0
+	machine := NewMachine(fsm)
+	node, err := engine.Open(cfg, machine)
+	check(t, err)
+	defer node.Close()
+	check(t, node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})))
+	_, err = node.WaitLeader(t.Context())
+	check(t, err)
+	for _, command := range []string{"tenant-7/colour=green", "a=1"} {
+		_, plain := node.Propose(t.Context(), []byte(command))
+		_, pooled := engine.NewSessionPool(node).Do(t.Context(), []byte(command))
+		_, _, foreign := NewMachine(newStore()).Propose(t.Context(), node, []byte(command))
+		for _, err := range []error{plain, pooled, foreign} {
+			if err == nil || !strings.Contains(err.Error(), "write through the Propose") {
+				t.Errorf("%s: got %v, want a refusal", command, err)
+			}
+		}
+	}
+	_, _, err = machine.Propose(t.Context(), node, []byte("colour=red"))
+	check(t, err)
+	if all := fsm.all(); len(all) != 1 {
+		t.Errorf("the FSM has %v, want only the colour", all)
 	}
 }
