@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/millrace/millrace/engine/internal/fault"
@@ -14,7 +15,7 @@ type ProposalChecker interface {
 	// CheckBeforeProposal returns an error if a command must not be written. The write call then
 	// returns an [ArgumentError] with that text, and has no effect. The method runs on the caller's
 	// node and goroutine, at the same time as Apply, and perhaps several times for one command. It
-	// must neither change nor keep data. A type that wraps a ProposalChecker must forward it.
+	// gets a copy of the data. A type that wraps a ProposalChecker must forward it.
 	CheckBeforeProposal(data []byte) error
 }
 
@@ -28,7 +29,8 @@ func (r *Raft) checkProposal(data []byte) error {
 
 // askChecker is separate, so that checkProposal is inlined into every write.
 func askChecker(checker ProposalChecker, data []byte) error {
-	if err := checker.CheckBeforeProposal(data); err != nil {
+	// Without the copy, the compiler would move the data of all calls to the heap.
+	if err := checker.CheckBeforeProposal(bytes.Clone(data)); err != nil {
 		// The error is not wrapped, since FateOf would take a foreign error for an unknown outcome.
 		return fault.Argument("a write", fmt.Sprintf("%d bytes", len(data)), "a command that the state machine accepts: "+err.Error())
 	}
