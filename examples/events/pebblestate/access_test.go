@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -59,23 +58,23 @@ func TestLoopsMayChangeAndKeepTheirPairs(t *testing.T) {
 	}
 }
 
-func TestBatchPanicsAfterItsUpdate(t *testing.T) {
-	var late *Batch
-	check(t, open(t, vfs.NewMem()).Update(idAt(1), func(b *Batch) error { late = b; return nil }))
-	for name, use := range map[string]func(){
-		"Set":         func() { late.Set(nil, nil) },
-		"Delete":      func() { late.Delete(nil) },
-		"DeleteRange": func() { late.DeleteRange(nil, nil) },
-		"Get":         func() { late.Get(nil) },
+func TestLateUseOfABatchBreaksTheStore(t *testing.T) {
+	for name, use := range map[string]func(*Batch){
+		"Set":         func(b *Batch) { b.Set(nil, nil) },
+		"Delete":      func(b *Batch) { b.Delete(nil) },
+		"DeleteRange": func(b *Batch) { b.DeleteRange(nil, nil) },
+		"Get":         func(b *Batch) { b.Get(nil) },
 	} {
-		func() {
-			defer func() {
-				if said, _ := recover().(string); !strings.Contains(said, "used after its Update") {
-					t.Errorf("%s panics with %q, want the mistake named", name, said)
-				}
-			}()
-			use()
-		}()
+		s := open(t, vfs.NewMem())
+		var late *Batch
+		check(t, s.Update(idAt(1), func(b *Batch) error { late = b; return nil }))
+		use(late)
+		_, syncErr := s.Sync()
+		for _, err := range []error{syncErr, s.Update(idAt(2), func(*Batch) error { return nil }), s.Close()} {
+			if !errors.Is(err, errLateBatch) {
+				t.Errorf("after a late %s: got %v, want the mistake named", name, err)
+			}
+		}
 	}
 }
 

@@ -22,3 +22,6 @@ var (
 	// that exceed [PairBytesMax].
 	ErrTooLarge = errors.New("pebblestate: key and value are too large")
 )
+
+// errLateBatch is returned by all later updates and syncs once a [Batch] was used after its Update.
+var errLateBatch = errors.New("pebblestate: a Batch was used after its Update, want it used only in the function that got it")
