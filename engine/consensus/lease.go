@@ -45,7 +45,8 @@ func (c *Core) quorumAnswered() Instant {
 // checkQuorum steps down when no write quorum has answered for ElectionTimeoutMin (thesis 6.2).
 // Such a leader can commit nothing, and its heartbeats would stop followers from electing another.
 // A process that was frozen or starved first gets time to read the waiting answers, once per
-// answered quorum. It returns false if the leadership ended.
+// answered quorum. After a slow campaign the first check comes later; see slow_election.go. It
+// returns false if the leadership ended.
 //
 // If only one node can reach a majority, this lets it win within about two maximum timeouts, or
 // several more without pre-votes. It can't win while it lacks entries that a majority of the others

@@ -29,6 +29,8 @@ type disk struct {
 	busy  bool  // the log is writing
 	until int64 // hangs until then
 	full  int64 // is full until then
+	// slow is the least time that a group commit takes.
+	slow time.Duration
 	// Until filled, the files can't grow beyond capacity. refused counts the operations that failed
 	// for that in this life.
 	filled, capacity int64
@@ -213,7 +215,7 @@ func drawCut(r *rand.Rand) vfs.Crash {
 }
 
 func (d *disk) latency(r *rand.Rand) time.Duration {
-	return max(exponential(r, d.s.shape.flush), time.Duration(d.until-d.s.now), 1)
+	return max(exponential(r, d.s.shape.flush), time.Duration(d.until-d.s.now), d.slow, 1)
 }
 
 // pumped records a group commit, if the disk may be damaged later.
