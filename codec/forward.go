@@ -106,8 +106,12 @@ const (
 	// RefusalOverload has the nanoseconds that the proposal would need, and those that it has left.
 	// It answers only a [Forward] with a Timeout.
 	RefusalOverload RefusalReason = 10
+	// RefusalReused says that the serial of a session's command was applied with other data. It has
+	// the session, the serial, and 1 if the result is lost. The message has the applied entry's ID,
+	// and the text is its result, of any size. Only a peer of [Level6] can read it.
+	RefusalReused RefusalReason = 11
 
-	refusalReasonEnd = 11
+	refusalReasonEnd = 12
 )
 
 // Refusal is the [Data] of a [MessageForwardReply] that rejects a proposal. Layout, little endian:
@@ -120,7 +124,7 @@ type Refusal struct {
 	Reason  RefusalReason
 	Numbers [3]uint64
 	// Text is an explanation, or data that depends on the reason. It has at most [RefusalTextMax]
-	// bytes.
+	// bytes, except with [RefusalReused].
 	Text string
 }
 
@@ -134,6 +138,9 @@ func AppendRefusal(dst []byte, r *Refusal) []byte {
 	for _, n := range r.Numbers {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
+	if r.Reason == RefusalReused {
+		return append(dst, r.Text...)
+	}
 	return append(dst, r.Text[:min(len(r.Text), RefusalTextMax)]...)
 }
 
@@ -144,7 +151,7 @@ func ReadRefusal(src []byte) (Refusal, error) {
 		return Refusal{}, fmt.Errorf("refusal of version %d, want %d: %w", src[0], ForwardVersion, ErrVersion)
 	}
 	switch {
-	case len(src) > refusalHeaderSize+RefusalTextMax:
+	case len(src) > refusalHeaderSize+RefusalTextMax && RefusalReason(src[1]) != RefusalReused:
 		return Refusal{}, fmt.Errorf("refusal of %d bytes, limit %d: %w", len(src), refusalHeaderSize+RefusalTextMax, ErrTooLarge)
 	case len(src) < refusalHeaderSize || src[1] == 0 || src[1] >= refusalReasonEnd:
 		return Refusal{}, fmt.Errorf("refusal of %d bytes is too short or has an unknown reason: %w", len(src), ErrCorrupt)

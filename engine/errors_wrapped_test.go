@@ -78,7 +78,7 @@ func attempts() (all []attempt) {
 	}
 	for _, err := range []error{
 		timedOut, &engine.UnknownError{Cause: engine.ErrStopped}, &engine.OpenCommandError{Cause: engine.ErrBusy},
-		&engine.SessionExpiredError{NoEffect: true}, &engine.SessionAnsweredError{},
+		&engine.SessionExpiredError{NoEffect: true}, &engine.SessionAnsweredError{}, &engine.SerialReusedError{},
 		&engine.TransferError{Cause: context.Canceled}, &engine.DiskStallError{}, &engine.ApplyStallError{},
 	} {
 		all = append(all, attempt{err, engine.FateUnknown})

@@ -9,11 +9,13 @@ import (
 // level of each version.
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
-// A cluster also has a level, which all of its members must support. It stays 1 until a feature
-// such as [Config].EntryTime or MemberData requires more, to keep downgrades possible. The leader
-// raises it once every member has announced the level. It doesn't wait for a learner, or a voter of
-// a new cluster, that has never connected. After [Recover], or [Import] of a state with a time, the
-// new cluster has the old one's level, but at most 2.
+// A cluster also has a level, which all of its members must support. The leader raises it to 6
+// once every member has announced that; [Config].ProtocolLevel prevents it. Until then the level
+// rises only as far as [Config].EntryTime or MemberData requires. For those two, the leader doesn't
+// wait for a learner, or a voter of a new cluster, that has never connected.
+//
+// [Recover] keeps level 6. Otherwise a new cluster from Recover, or from [Import] of a state with a
+// time, begins with the old one's level, but at most 2.
 //
 // A new version in the handshake would cut off older nodes, so nodes announce their level instead.
 // They do so after every broken connection, since a peer may have restarted as another version.

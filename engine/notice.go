@@ -156,6 +156,9 @@ func (l *loop) reportClock(n event.Notice) {
 func (l *loop) reportLevel(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
+	case event.LevelRaisedToNewest:
+		log.Info("raised the cluster's protocol level to 6, which all members support; older versions are now rejected",
+			"entry", n.Membership)
 	case event.LevelRaised:
 		// This notice and the next are only about entry time. Member data has its own pair below.
 		log.Info("raised the cluster's protocol level to enable entry time; older versions are now rejected",

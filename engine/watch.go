@@ -53,7 +53,7 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 		now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.stopped)
 	}
 	if ctx.Err() != nil {
-		return pipeline.EndedWaiting(ctx, "a change")
+		return pipeline.EndedWaiting(ctx, "")
 	}
 	// The node has stopped. Its last metrics may still be the ones that the caller waits for.
 	if more := see(*r.last.Load()); !more {
@@ -65,7 +65,7 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 // currentMetrics returns the current metrics, or the context's error.
 func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error) {
 	if ctx.Err() != nil {
-		return nil, pipeline.EndedWaiting(ctx, "a change")
+		return nil, pipeline.EndedWaiting(ctx, "")
 	}
 	reply := make(chan *watch.Copy[Metrics], 1)
 	if !r.box.RunAfterRound(func() { reply <- r.watch.Now(r.loop.collect()) }) {
@@ -75,7 +75,7 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 	case now := <-reply:
 		return now, nil
 	case <-ctx.Done():
-		return nil, pipeline.EndedWaiting(ctx, "a change")
+		return nil, pipeline.EndedWaiting(ctx, "")
 	}
 }
 

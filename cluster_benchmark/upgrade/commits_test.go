@@ -18,16 +18,19 @@ var firstOfLevels = []string{
 	"9efe6f7fcae303e8e3e1bd0e10b103e0e8f52ad6",
 }
 
+// previous is version 0.18, from which a rolling upgrade is promised.
+const previous = "0f15e299"
+
 // commits returns the commits that a value of -upgrade.from stands for.
 func commits(t *testing.T, checkout, value string) []string {
 	t.Helper()
 	switch value {
 	case "released":
-		return release.List(t, checkout)
+		return append(release.List(t, checkout), previous)
 	case "sample":
 		turn, err := strconv.ParseUint(release.Command(t, checkout, nil, "git", "rev-parse", "HEAD^{tree}")[:7], 16, 32)
 		must(t, err)
-		return sample(release.List(t, checkout), int(turn))
+		return append(sample(release.List(t, checkout), int(turn)), previous)
 	}
 	return strings.Split(value, ",")
 }

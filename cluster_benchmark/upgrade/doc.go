@@ -6,7 +6,7 @@
 // builds the program with the present engine and with that of each commit in .ci/released. The
 // value "sample" chooses the oldest release, the first of each protocol level, the newest, and one
 // of the others, which depends on the hash of HEAD. The flag also takes commits of this checkout,
-// separated by commas.
+// separated by commas. Both "released" and "sample" include version 0.18.
 //
 // For each commit, a cluster of three old nodes is upgraded one node at a time, taken back, and
 // upgraded again with Config.EntryTime, while clients write through all of them. Each column has
@@ -19,8 +19,9 @@
 //	leader   1     2     3     3     1     2     3     1     2     3
 //
 // Nodes of either version lead, and each version sends a snapshot to the other. The session table
-// is full throughout, and each leader evicts sessions. After the last step the cluster raises its
-// protocol level, and the old version is started once more.
+// is full throughout, and each leader evicts sessions. While node 3 is new, it alone has
+// ProtocolLevel 5. After the last step the cluster rises to protocol level 2, and without that
+// setting to 6. The old version is started once more at each level.
 //
 // # What is checked
 //
@@ -28,7 +29,7 @@
 //     and a refused write never.
 //   - All nodes evict the same sessions.
 //   - An old version of level 1 refuses the data of a cluster at level 2, names the reason, and
-//     does no harm. A later one runs.
+//     does no harm. A later one runs. All refuse level 6 in that way.
 //   - At no time do all writes wait for longer than an election takes.
 //   - All nodes have the same state, also after they have read it from their disks again.
 //

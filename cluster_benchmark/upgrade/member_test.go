@@ -29,6 +29,7 @@ type setup struct {
 	SessionsMax          int
 	EntryTime            time.Duration     // ignored by builds with an older engine
 	EventLoops           int               // likewise
+	ProtocolLevel        uint8             // likewise
 	TLS                  map[string]string // the files of engine.TLS; nil for none
 }
 

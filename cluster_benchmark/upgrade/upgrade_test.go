@@ -41,8 +41,10 @@ type version int
 
 const (
 	released version = iota
-	newest           // with default settings, which leave the cluster at protocol level 1
+	newest           // with default settings, which raise the cluster to level 6 once all nodes have them
 	withTime         // the newest, with Config.EntryTime, which needs level 2
+	pinned           // the newest, with ProtocolLevel 5, which keeps the way back open
+	pinnedWithTime
 )
 
 // step restarts a node with a version, while a node leads that may be the same. With purge, the
@@ -58,7 +60,7 @@ var steps = []step{
 	{"the first new node gets a snapshot from an old leader", 1, 2, newest, true},
 	{"an old node gets a snapshot from a new leader", 2, 3, released, true},
 	{"a new node reads an old log, and follows an old leader", 3, 1, newest, false},
-	{"the old leader is upgraded", 3, 3, newest, false},
+	{"the old leader is upgraded", 3, 3, pinned, false},
 
 	{"a node goes back, and follows a new leader", 1, 2, released, false},
 	{"it leads, and a second node goes back", 2, 1, released, false},
@@ -66,7 +68,7 @@ var steps = []step{
 
 	{"a node with EntryTime follows an old leader", 1, 2, withTime, false},
 	{"it leads, and a second node gets EntryTime", 2, 1, withTime, false},
-	{"the last old node leads after it, and is upgraded", 3, 3, withTime, false},
+	{"the last old node leads after it, and is upgraded", 3, 3, pinnedWithTime, false},
 }
 
 // TestRollingUpgrade upgrades a cluster node by node under load.
@@ -127,6 +129,9 @@ func upgrade(t *testing.T, c *cluster) {
 	if !t.Run("a node goes back at level 2, or is refused", c.tryGoingBack) {
 		t.FailNow()
 	}
+	if !t.Run("the level rises to 6 by itself, and the old version is refused", c.riseToNewest) {
+		t.FailNow()
+	}
 	c.load.end()
 	c.check(t)
 	for _, n := range c.nodes {
@@ -171,12 +176,15 @@ func (c *cluster) lead(t *testing.T, id codec.NodeID) {
 func (c *cluster) start(t *testing.T, n *node, v version) {
 	t.Helper()
 	program := c.new
-	n.setup.EntryTime = 0
-	switch v {
-	case released:
+	n.setup.EntryTime, n.setup.ProtocolLevel = 0, 0
+	if v == released {
 		program = c.old
-	case withTime:
+	}
+	if v == withTime || v == pinnedWithTime {
 		n.setup.EntryTime = time.Second
+	}
+	if v == pinned || v == pinnedWithTime {
+		n.setup.ProtocolLevel = 5
 	}
 	n.start(t, program)
 }
@@ -190,18 +198,36 @@ func (c *cluster) tryGoingBack(t *testing.T) {
 	await(t, "protocol level 2", func() bool { return ask(t, n, (*member.Client).Level) >= 2 })
 	if c.oldKnows {
 		c.take(t, step{leader: 1, restarts: id, version: released})
-		c.take(t, step{leader: id, restarts: id, version: withTime})
+		c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
 		return
 	}
+	c.refuseOld(t, n, pinnedWithTime, "membership version 2")
+}
+
+// riseToNewest removes the last ProtocolLevel, after which no node can go back.
+func (c *cluster) riseToNewest(t *testing.T) {
+	n := c.node(3)
+	c.take(t, step{leader: 1, restarts: 3, version: withTime})
+	await(t, "protocol level 6", func() bool { return ask(t, n, (*member.Client).Level) == 6 })
+	want := "membership version 2"
+	if c.oldKnows {
+		want = "the cluster needs protocol level 6"
+	}
+	c.refuseOld(t, n, withTime, want)
+}
+
+// refuseOld starts the old version on a follower of node 1. It must end with a reason, and leave
+// the data usable for version v.
+func (c *cluster) refuseOld(t *testing.T, n *node, v version, want string) {
 	c.idle.replace(t, c.node(1))
 	n.stop(t)
 	reason := n.refusal(t, c.old)
 	t.Log(reason)
-	if !strings.Contains(reason, "membership version 2") {
-		t.Errorf("the old version ended with %q, want it to name the version of the membership", reason)
+	if !strings.Contains(reason, want) {
+		t.Errorf("the old version ended with %q, want %q in it", reason, want)
 	}
-	c.start(t, n, withTime)
-	c.lead(t, id)
+	c.start(t, n, v)
+	c.lead(t, n.setup.ID)
 	c.idle.replace(t, n)
 }
 

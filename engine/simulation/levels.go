@@ -11,9 +11,12 @@ import (
 // In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have
 // protocol level 1 to 5, so nodes also go back. A node that is refused for its level is upgraded
 // for good, and all are once the faults have ended. In another third, each life decides for itself
-// about lease reads.
+// about lease reads. In half of the rest, lives have level 5 or 6, so the cluster rises to 6 in the
+// middle of the run.
 
 func (s *run) mixesLevels() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0 }
+
+func (s *run) risesToNewest() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%6 == 2 }
 
 // drawLevel returns the protocol level of a node's next life.
 func (n *node) drawLevel() codec.Level {
@@ -23,7 +26,11 @@ func (n *node) drawLevel() codec.Level {
 		s.counts[CountOldLives]++
 		return codec.Level1
 	}
-	level := codec.Level5
+	level := codec.Level6
+	heldBack := s.risesToNewest() && !s.healing && n.upgradedTo < codec.Level6 && n.lot(12)%2 == 0
+	if mixed || heldBack {
+		level = codec.Level5
+	}
 	if mixed && n.lot(11)%3 == 0 {
 		level = codec.Level4
 	}
@@ -39,6 +46,9 @@ func (n *node) drawLevel() codec.Level {
 
 // tooOld reports whether the node's level is below one that the cluster may need.
 func (n *node) tooOld() bool {
+	if n.s.risesToNewest() {
+		return n.level < codec.Level6
+	}
 	return n.level == codec.Level1 || (n.level == codec.Level2 && n.s.hasMemberData())
 }
 
@@ -65,7 +75,7 @@ func (n *node) refusedForLevel(err error) bool {
 
 // checkRaise checks a membership that a leader has just written. The level never falls. It rises
 // only if every member has had the new one at some time, except for members without a known disk
-// that are learners, or belong to a new cluster.
+// that are learners, or belong to a new cluster. Level 6 has no exceptions.
 func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	if before == nil || next.RequiredLevel() == before.RequiredLevel() {
 		return
@@ -78,6 +88,7 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 	for _, member := range next.Nodes {
 		was, _ := before.Node(member.ID)
 		ignored := was.Incarnation.IsZero() && (!hasCommands || !before.IsVoter(member.ID))
+		ignored = ignored && next.Level < codec.Level6
 		if !ignored && k.s.node(member.ID).highestLevel < next.RequiredLevel() {
 			k.s.violate("node %d raises the level, although node %d has never had it", n.id, member.ID)
 		}

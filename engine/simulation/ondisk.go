@@ -229,13 +229,18 @@ func (n *node) withoutAnswers(captured []byte) []byte {
 			continue
 		}
 		v := table.Begin(codec.LogID{}, &session.Entry{Op: session.OpCommand, Session: o.in, Serial: o.serial})
+		// The entry has no data, so this tells whether the table has the command's digest.
+		reused, hasDigest := v.Err.(*session.ReusedError)
+		if hasDigest {
+			v.At, v.Err = reused.LogID, nil
+		}
 		if v.Do {
 			table.Lose(o.in, o.serial)
 		}
 		if applied := (*session.AppliedError)(nil); errors.As(v.Err, &applied) {
 			v.At, v.Err = applied.LogID, nil
 		}
-		b = fmt.Appendln(b, v.Do, v.At, v.Err)
+		b = fmt.Appendln(b, v.Do, v.At, v.Err, hasDigest)
 	}
 	return b
 }

@@ -219,6 +219,7 @@ func TestStatusOf(t *testing.T) {
 		&engine.SessionAnsweredError{}:                        codes.Unknown,
 		&engine.SessionExpiredError{NoEffect: true}:           codes.FailedPrecondition,
 		&engine.SessionAnsweredError{NoEffect: true}:          codes.FailedPrecondition,
+		&engine.SerialReusedError{}:                           codes.AlreadyExists,
 		&engine.NotLeaderError{}:                              codes.Unavailable,
 		engine.ErrStopped:                                     codes.Unavailable,
 		engine.ErrBusy:                                        codes.ResourceExhausted,

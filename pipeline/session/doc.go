@@ -13,6 +13,9 @@
 //
 //   - A command of a session takes effect at most once. A retry gets the stored answer or, if that
 //     is no longer stored, an [AppliedError] with the log ID.
+//   - Other data under a used serial gets a [ReusedError]. A snapshot keeps that promise only for
+//     the commands that were applied at [DigestLevel]. Neither that error nor a retry has an
+//     effect, so replicas that can't tell them apart still have the same state.
 //   - A session that was closed or evicted is unknown from then on: its commands get an
 //     [ExpiredError] and have no effect, including retries. The table doesn't remember its ID, so a
 //     client must never propose two registrations with one ID. A late one would revive the session.
@@ -27,5 +30,6 @@
 // # Reading order
 //
 // entry.go has the log entries, table.go applies them, and ring.go orders sessions for eviction.
-// clock.go has the group's time. share.go writes a table into a snapshot, and encode.go reads it.
+// digest.go tells retries from other commands, and clock.go has the group's time. share.go writes
+// a table into a snapshot, and encode.go reads it.
 package session

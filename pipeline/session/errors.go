@@ -52,6 +52,28 @@ func (e *AppliedError) Error() string {
 // Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
 func (e *AppliedError) Is(target error) bool { return target == cause.ErrDone }
 
+// ReusedError is the answer to a command whose serial has taken effect with other data. The entry
+// has no effect. Only the client can tell whether it is a retry with other bytes, such as a new
+// timestamp, or another command.
+type ReusedError struct {
+	Session ID
+	Serial  uint64
+	// LogID and Result are those of the command that took effect. ResultLost is set if its result
+	// is no longer available, as in [AppliedError].
+	LogID      codec.LogID
+	Result     []byte
+	ResultLost bool
+}
+
+// Error names the command and the entry that took effect.
+func (e *ReusedError) Error() string {
+	return fmt.Sprintf("command %d of session %d was applied as %v with other data, and this data was not applied; "+
+		"if this is a retry, it is done, and otherwise it needs a new serial", e.Serial, e.Session, e.LogID)
+}
+
+// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *ReusedError) Is(target error) bool { return target == cause.ErrUnknown }
+
 // AnsweredError is the answer to a command whose serial the client has already acknowledged. It is
 // a delayed duplicate, or a mistake of the client. The entry has no effect.
 type AnsweredError struct {

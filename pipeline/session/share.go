@@ -17,6 +17,7 @@ type Share struct {
 	epoch       uint64
 	first, last *session // in the ring; sessions after last came later
 	sessions    int
+	version     byte
 	size        int64 // of the encoding; 0 until computed
 	released    atomic.Bool
 }
@@ -29,9 +30,14 @@ func (t *Table) Share() *Share {
 	}
 	t.epoch++
 	t.shares.Add(1)
-	return &Share{
+	s := &Share{
 		table: t, epoch: t.epoch, first: t.root.next, last: t.root.prev, sessions: len(t.sessions),
+		version: TableVersion,
 	}
+	if t.storesDigests {
+		s.version = TableVersion2
+	}
+	return s
 }
 
 // Release ends the use of the share, so that [Table.Sweep] can free the sessions that the table
@@ -116,10 +122,12 @@ func (s *Share) WriteTo(w io.Writer) (written int64, err error) {
 //		ID, limit for answers in bytes, acknowledged serial, number of commands
 //		for each command:
 //			serial; term, node and index of its entry
-//			state of its answer: 1 lost, or 2 stored and followed by its length and data
+//			state of its answer: 1 lost, or 2 stored; in version 2, plus 4 if it has a digest
+//			the digest, if any: CRC-32 and CRC-32C of the command, 4 bytes little endian each
+//			the answer, if stored: its length and data
 //
-// The version and the answer's state are single bytes. All other numbers are uvarints in their
-// shortest form, so equal tables have equal encodings.
+// The version and the state are single bytes. All other numbers are uvarints in their shortest
+// form, so equal tables have equal encodings.
 func (t *Table) AppendTo(dst []byte) []byte {
 	s := t.Share()
 	defer s.Release()
@@ -129,7 +137,7 @@ func (t *Table) AppendTo(dst []byte) []byte {
 }
 
 func (s *Share) appendHead(dst []byte) []byte {
-	return binary.AppendUvarint(append(dst, TableVersion), uint64(s.sessions))
+	return binary.AppendUvarint(append(dst, s.version), uint64(s.sessions))
 }
 
 func (s *session) appendHead(dst []byte) []byte {
@@ -145,7 +153,12 @@ func (r *record) appendHead(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(r.at.Leader.Term))
 	dst = binary.AppendUvarint(dst, uint64(r.at.Leader.Node))
 	dst = binary.AppendUvarint(dst, uint64(r.at.Index))
-	dst = append(dst, byte(r.state))
+	if r.digestState == digestStored {
+		dst = append(dst, byte(r.state)|flagDigest)
+		dst = binary.LittleEndian.AppendUint64(dst, r.digest)
+	} else {
+		dst = append(dst, byte(r.state))
+	}
 	if r.state == answerKept {
 		dst = binary.AppendUvarint(dst, uint64(len(r.data)))
 	}

@@ -24,6 +24,7 @@ type Setup struct {
 	SessionsMax          int
 	EntryTime            time.Duration   // ignored by builds with an older engine
 	EventLoops           int             // likewise
+	ProtocolLevel        uint8           // likewise
 	TLS                  json.RawMessage // the oldest engines lack its type
 }
 

@@ -68,7 +68,10 @@ type LevelError struct {
 // Error names both levels and what to do.
 func (e *LevelError) Error() string {
 	feature := "the time in entries"
-	if e.Required >= codec.Level3 {
+	switch {
+	case e.Required >= codec.Level6:
+		feature = "the format of its snapshots"
+	case e.Required >= codec.Level3:
 		feature = "data on members"
 	}
 	if e.Level == 0 {

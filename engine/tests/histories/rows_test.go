@@ -84,6 +84,8 @@ var otherRows = []string{
 	// These are about the membership or the leadership, or about a restore.
 	"`BehindError`, `StagedError`", "`ErrLeaderLeaves`, `ErrTransferInProgress`", "`ChangedError`",
 	"`RemovedError`", "`TransferError`", "`ErrRestoreGivenUp`",
+	// A payment has the same bytes in each attempt.
+	"`SerialReusedError`",
 	// Calls return these only inside other errors.
 	"`context.Canceled` or `context.DeadlineExceeded` by itself",
 	// A write gets this one as the cause of an UnknownError or of ErrStopped.

@@ -165,7 +165,7 @@ func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
 			time.Sleep(time.Minute)
 			c.Close(id)
 			cfg := c.Configs[id]
-			cfg.MemberData, cfg.ProtocolLevel = "", 0
+			cfg.MemberData, cfg.ProtocolLevel = "", 5
 			c.Configs[id] = cfg
 			c.Open(id)
 		}

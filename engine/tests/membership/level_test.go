@@ -10,7 +10,7 @@ import (
 )
 
 // TestLevelOfACluster: one node with ProtocolLevel 1 keeps the cluster at that level. Once it is
-// lifted, the time in entries raises the level, which outlasts a change of the membership and a
+// at 5, the time in entries raises the level, which outlasts a change of the membership and a
 // restart, and keeps such a node out.
 func TestLevelOfACluster(t *testing.T) { testbed.Virtually(t, testLevelOfACluster) }
 
@@ -29,7 +29,7 @@ func testLevelOfACluster(t *testing.T) {
 
 	restricted := c.Configs[3]
 	lifted := restricted
-	lifted.ProtocolLevel = 0
+	lifted.ProtocolLevel = 5
 	c.Close(3)
 	c.Configs[3] = lifted
 	c.Open(3)

@@ -17,6 +17,7 @@ func TestNewClusterKeepsTheLevelOfItsTime(t *testing.T) {
 	old, export := t.TempDir(), filepath.Join(t.TempDir(), "export")
 	node := testbed.OpenAloneIn(t, old, &testbed.Blob{}, func(cfg *engine.Config) {
 		cfg.EntryTime, cfg.MemberData = time.Second, "data"
+		cfg.ProtocolLevel = 5
 	})
 	testbed.Until(t, "level 3", func() bool { return node.Membership().Level == 3 })
 	testbed.Put(t, node, []byte("x"))
