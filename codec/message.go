@@ -60,6 +60,10 @@ const (
 	// MessageGroups asks a host for the highest ID of any group that it has had. It needs [Level5].
 	MessageGroups
 	MessageGroupsReply
+	// MessageForwardQuery asks a node about forwarded proposals that it has not answered. If it is
+	// not working on them, it sends a [MessageForwardReply] with an unknown outcome. It needs
+	// [Level6].
+	MessageForwardQuery
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -70,7 +74,7 @@ func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
 		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw", "member-data",
-		"forward-batch", "forward-batch-reply", "groups", "groups-reply"}
+		"forward-batch", "forward-batch-reply", "groups", "groups-reply", "forward-query"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -112,7 +116,7 @@ func (s Status) String() string {
 func (k MessageKind) Lane() Lane {
 	switch k {
 	case MessageAppend, MessageAppendReply, MessageForward, MessageForwardReply, MessageWithdraw, MessageMemberData,
-		MessageForwardBatch, MessageForwardBatchReply:
+		MessageForwardBatch, MessageForwardBatchReply, MessageForwardQuery:
 		return LaneAppend
 	case MessageSnapshot, MessageSnapshotReply:
 		return LaneSnapshot
@@ -165,6 +169,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	   reply    receiver's      last applied entry's ID      position    echoed  echoed
 //	groups      -               -                            -           token   -
 //	   reply    -               -                            highest ID  echoed  -
+//	query       -               -                            position    those of the forward or batch
 //
 //	-           unused
 //	position    number of entries whose outcomes were in earlier parts of the reply
@@ -286,7 +291,8 @@ func (m *Message) valid() bool {
 	}
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
-		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData, MessageForwardBatch, MessageGroups:
+		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData, MessageForwardBatch, MessageGroups,
+		MessageForwardQuery:
 		return m.Status == StatusNone
 	case MessageClockReply, MessageGroupsReply:
 		return m.Status == StatusOK

@@ -251,6 +251,7 @@ var statusesByKind = map[MessageKind]string{
 	MessageClockReply:        "ok",
 	MessageWithdraw:          "none",
 	MessageGroups:            "none",
+	MessageForwardQuery:      "none",
 	MessageGroupsReply:       "ok",
 	MessageMemberData:        "none",
 	MessageForwardBatch:      "none",
@@ -351,7 +352,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
 		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend, MessageMemberData: LaneAppend,
 		MessageForwardBatch: LaneAppend, MessageForwardBatchReply: LaneAppend,
-		MessageGroups: LaneControl, MessageGroupsReply: LaneControl,
+		MessageGroups: LaneControl, MessageGroupsReply: LaneControl, MessageForwardQuery: LaneAppend,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -372,7 +373,8 @@ func TestMessageNames(t *testing.T) {
 		MessageForward: "forward", MessageForwardReply: "forward-reply", MessageLease: "lease", MessageCommitted: "committed",
 		MessageClock: "clock", MessageWithdraw: "withdraw", MessageMemberData: "member-data",
 		MessageForwardBatch: "forward-batch", MessageForwardBatchReply: "forward-batch-reply",
-		MessageGroups: "groups", MessageGroupsReply: "groups-reply", MessageKindEnd: "MessageKind(26)",
+		MessageGroups: "groups", MessageGroupsReply: "groups-reply", MessageForwardQuery: "forward-query",
+		MessageKindEnd: "MessageKind(27)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

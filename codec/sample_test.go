@@ -135,6 +135,7 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"clock reply", of(all(MessageClockReply, StatusOK))},
 		{"groups", of(all(MessageGroups, StatusNone))},
 		{"groups reply", of(all(MessageGroupsReply, StatusOK))},
+		{"forward query", of(all(MessageForwardQuery, StatusNone))},
 		{"withdraw", of(all(MessageWithdraw, StatusNone))},
 		{"member data", data(MessageMemberData, StatusNone, "http://10.0.0.1:8001")},
 		{"forward batch", data(MessageForwardBatch, StatusNone, "a batch")},

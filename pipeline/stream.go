@@ -38,13 +38,16 @@ type StreamStage struct {
 	truncations uint64
 }
 
-// Connected reports whether a packet to the node would be sent now, if the transport has a method
-// of this name. Otherwise it returns true.
-func (s *StreamStage) Connected(id codec.NodeID) bool {
+// Connected is [StreamStage.ConnectedOn] for the append stream.
+func (s *StreamStage) Connected(id codec.NodeID) bool { return s.ConnectedOn(id, codec.LaneAppend) }
+
+// ConnectedOn reports whether a packet to the node would be sent now, if the transport has a method
+// Connected. Otherwise it returns true.
+func (s *StreamStage) ConnectedOn(id codec.NodeID, lane codec.Lane) bool {
 	t, knows := s.transport.(interface {
 		Connected(codec.NodeID, codec.Lane) bool
 	})
-	return !knows || t.Connected(id, codec.LaneAppend)
+	return !knows || t.Connected(id, lane)
 }
 
 // coldStream queues a peer's append messages while the frame of the first is read from disk.

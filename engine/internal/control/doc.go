@@ -45,6 +45,12 @@
 //	GroupsQuery    a restored host, each peer  until it has stored an answer          answers with its highest group
 //	GroupsReply    a host, the asker           after a GroupsQuery                    needs no report from it in higher groups
 //
+// Only for peers that have announced level 6:
+//
+//	ForwardQuery   a member, the leader        while a forwarded proposal has waited  answers with ForwardLost, unless it is
+//	                                           long for its answer                    still working on the proposal
+//	ForwardLost    the leader, the asker       after a ForwardQuery                   gives the proposal an unknown outcome
+//
 // Level 3 also adds the caller's timeout to a forwarded proposal, and snapshots that are sent while
 // they are written. Level 4 adds only [codec.MessageForwardBatch] and its reply. A node that is
 // restricted to level 1 announces nothing, and sends one newer message: ClockQuery, to peers that
@@ -56,7 +62,7 @@
 //
 // [VoteInfo] is no message of its own: it is part of vote requests and replies. Package replica
 // handles StateCheck, AddressHint, ApplyProbe, TraceContext, Withdraw, MemberData, the two about
-// clocks and the three about removals, and package peers the rest.
+// forwards, the two about clocks and the three about removals, and package peers the rest.
 //
 // # Reading order
 //
@@ -64,4 +70,5 @@
 //   - v1.go: their encoding in protocol v1, which borrows the fields of Raft's messages; no other
 //     file knows how
 //   - v2.go: the encoding of messages that have a kind of their own
+//   - lost.go: how the sender of a forwarded proposal learns that no answer will come
 package control

@@ -20,8 +20,8 @@ type Network struct {
 	shared  pipeline.Transport
 	members sync.Map // from codec.GroupID to *Transport
 	strays  atomic.Uint64
-	// Stray receives a packet for a group that is not open here. It may be nil. Set it before
-	// Start.
+	// Stray receives a packet for a group that is not open here, unless the network has answered
+	// it. It may be nil. Set it before Start.
 	Stray func(*codec.Packet)
 
 	// mu guards told. There is no owner: groups are given new peers independently of each other.
@@ -92,14 +92,26 @@ func (n *Network) deliver(packets []codec.Packet) {
 		if t := n.member(group); t != nil {
 			t.tell(func(l *codec.Link) { l.Deliver(packets[:same]) })
 		} else {
-			n.strays.Add(uint64(same))
-			for i := range packets[:same] {
-				if n.Stray != nil {
-					n.Stray(&packets[i])
-				}
-			}
+			n.drop(packets[:same])
 		}
 		packets = packets[same:]
+	}
+}
+
+// drop handles packets for a group that is not open. The connection works, so only an answer can
+// tell the sender of a forwarded proposal that it is gone.
+func (n *Network) drop(packets []codec.Packet) {
+	n.strays.Add(uint64(len(packets)))
+	var answers []codec.Packet
+	for i := range packets {
+		if answer, answered := control.AnswerStray(&packets[i]); answered {
+			answers = append(answers, answer)
+		} else if n.Stray != nil {
+			n.Stray(&packets[i])
+		}
+	}
+	if len(answers) > 0 {
+		n.shared.Send(codec.LaneAppend, answers)
 	}
 }
 

@@ -53,3 +53,16 @@ func TestIdleMemberIsNotCalled(t *testing.T) {
 		t.Error("the member sleeps although nobody calls it for its mail")
 	}
 }
+
+// A round must see a loss that was reported after it took its mail, or the next round would blame
+// that loss on the proposals that this one forwards.
+func TestDownIsVisibleUntilItIsTaken(t *testing.T) {
+	mb := NewMailbox(func() {}, 1, nil)
+	mb.NoteDown(2)
+	if !mb.HasDown(2) || mb.HasDown(3) {
+		t.Errorf("node 2 is down: %v, node 3: %v; want only node 2", mb.HasDown(2), mb.HasDown(3))
+	}
+	if mail := mb.Take(&Mail{}); len(mail.Downs) != 1 || mb.HasDown(2) {
+		t.Errorf("took %v, and node 2 is still down: %v", mail.Downs, mb.HasDown(2))
+	}
+}

@@ -28,6 +28,8 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 		r.serving.handleTraceContext(p.Node, m)
 	case control.Withdraw:
 		r.serving.handleWithdraw(p.Node, m)
+	case control.ForwardQuery:
+		r.serving.handleQuery(p.Node, m)
 	case control.ClockQuery:
 		r.times.handleClockQuery(p.Node, m)
 	case control.ClockReply:

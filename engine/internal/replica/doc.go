@@ -38,6 +38,7 @@
 //   - forwarding.go, forwarding_batch.go, forwarding_queue.go: blocking writes
 //   - relay.go: asynchronous writes
 //   - serving.go, refusal.go: the leader's side, and how it encodes the outcome
+//   - queries.go: how a member learns that a write or its answer was lost
 //   - traced.go: traces that continue on the leader
 //
 // Reads and other requests:

@@ -109,3 +109,72 @@ func TestRouteOfAWrite(t *testing.T) {
 		}
 	}
 }
+
+// TestRefusalWaitsForTheConnectionToItsAsker: after a start, a node asked its stored leader before
+// that had resumed or connected to it. The refusal was lost, and the write waited for its timeout.
+func TestRefusalWaitsForTheConnectionToItsAsker(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.disconnect(leader.id, follower.id)
+	leader.cfg.ForwardBytesMax = 0 // it refuses everything
+	f, a := forwarding1("x")
+	follower.inbox.Requests = append(follower.inbox.Requests, f)
+	g.pass(timeout / 2)
+	if next := leader.serving.deadline(); next > g.now.Add(leader.cfg.HeartbeatInterval) {
+		t.Errorf("at %d the refusal is next tried at %d, want within a heartbeat interval", g.now, next)
+	}
+	leader.cfg.ForwardBytesMax = 1 << 20
+	g.reconnect()
+	g.until("the answer", func() bool { return len(a.errs) > 0 })
+	if a.errs[0] != nil || len(leader.applied) != 1 {
+		t.Fatalf("answered %v and applied %v, want the write to succeed once", a.errs[0], leader.applied)
+	}
+}
+
+// TestProposalWaitsUntilTheLeaderIsHeard, after this node's start and after a broken connection.
+// The leader's host may not have opened the group yet.
+func TestProposalWaitsUntilTheLeaderIsHeard(t *testing.T) {
+	for _, restarts := range []bool{true, false} {
+		g, leader, follower := led(t, 3)
+		g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+			return from == leader.id || p.Node == leader.id
+		}
+		follower.round()
+		if restarts {
+			follower.restart(func(*codec.LogState) {})
+		} else {
+			follower.inbox.Downs = append(follower.inbox.Downs, leader.id)
+		}
+		f, a := forwarding1("x")
+		follower.inbox.Requests = append(follower.inbox.Requests, f)
+		g.pass(timeout / 4)
+		g.reconnect()
+		g.until("the answer", func() bool { return len(a.errs) > 0 })
+		if a.errs[0] != nil {
+			t.Errorf("restart %v: %v", restarts, a.errs[0])
+		}
+	}
+}
+
+// TestReadDoesNotWaitForItsRepeat if the leader was out of reach only for a moment.
+func TestReadDoesNotWaitForItsRepeat(t *testing.T) {
+	for _, connected := range []bool{true, false} {
+		g, leader, follower := led(t, 3)
+		if connected { // to a host that has not opened the group yet
+			g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+				return from == leader.id || p.Node == leader.id
+			}
+			follower.round()
+			follower.inbox.Downs = append(follower.inbox.Downs, leader.id)
+		} else {
+			g.disconnect(follower.id, leader.id)
+			g.lost = func(from codec.NodeID, p *codec.Packet) bool { return g.apart(from, p.Node) }
+		}
+		follower.inbox.Reads = append(follower.inbox.Reads, Read{Caller: &reader{waits: true}})
+		g.pass(timeout / 10)
+		g.reconnect()
+		g.pass(timeout / 4)
+		if n := follower.countReads(ReadConfirmed); n != 1 {
+			t.Errorf("connected %v: %d reads are confirmed, want 1", connected, n)
+		}
+	}
+}
