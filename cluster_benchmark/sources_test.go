@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -76,4 +77,28 @@ func sourcesOf(line string) (text string, err error) {
 		text += "; "
 	}
 	return text, err
+}
+
+func TestTooMuchToCompare(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		field, want string
+		limit       int
+	}{
+		{`"commit":"%d"`, "more than 1,000 builds", buildsMax},
+		{`"clients":%d`, "more than 10,000 combinations", groupsMax},
+		{`"round":%d`, "more than 2,000 rounds", roundsMax},
+	} {
+		var lines []byte
+		for i := range c.limit + 1 {
+			lines = fmt.Appendf(lines, `{"schema":1,"target":"millrace",`+c.field+"}\n", i)
+		}
+		name := filepath.Join(t.TempDir(), "many.jsonl")
+		if err := os.WriteFile(name, lines, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := readSources([]string{name}, histogramFlags{}); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v, want %q", err, c.want)
+		}
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -86,16 +85,18 @@ type noter func(results []result.Result, say func(text, of string))
 
 // collect runs the noters on each source, and merges remarks with the same text.
 func collect(sources []Source, noters ...noter) (all []Note) {
+	places, said := map[string]int{}, map[[3]string]bool{}
 	for _, note := range noters {
 		for i := range sources {
 			note(sources[i].Results, func(text, of string) {
-				at := slices.IndexFunc(all, func(n Note) bool { return n.Text == text })
-				if at < 0 {
-					at = len(all)
+				at, known := places[text]
+				if !known {
+					at, places[text] = len(all), len(all)
 					all = append(all, Note{Text: text})
 				}
 				one := Saying{Letter: letterOf(sources, i), Text: of}
-				if !slices.ContainsFunc(all[at].Of, func(other Saying) bool { return other.Letter == one.Letter && other.Text == of }) {
+				if id := [3]string{text, one.Letter, of}; !said[id] {
+					said[id] = true
 					all[at].Of = append(all[at].Of, one)
 				}
 			})
