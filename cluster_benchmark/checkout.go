@@ -64,12 +64,6 @@ func (c *checkout) git(ctx context.Context, args ...string) (string, error) {
 	return call(ctx, c.dir, nil, "git", args...)
 }
 
-// hasKeys reports whether the suite of a commit has the setting keys, which 0.13 and older lack.
-func (c *checkout) hasKeys(ctx context.Context, commit string) bool {
-	_, err := c.git(ctx, "grep", "--quiet", "--fixed-strings", `name:"keys"`, commit, "--", "cluster_benchmark/setting")
-	return err == nil
-}
-
 // side is one of the two builds, with its results.
 type side struct {
 	name    string // for people
@@ -121,7 +115,7 @@ func (c *checkout) make(ctx context.Context, b *side, dir string) error {
 	}
 	// The toolchain can stamp only one of the two.
 	const now = "github.com/millrace/millrace/cluster_benchmark/result"
-	stamp := fmt.Sprintf("-X %s.commit=%s -X %[1]s.modified=%[3]t -X main.commit=%[2]s -X main.dirty=%[3]t", now, b.commit, b.dirty) // the last two for older commits
+	stamp := fmt.Sprintf("-X %s.commit=%s -X %[1]s.modified=%[3]t", now, b.commit, b.dirty)
 	env, flags, err := linkWorkload(ctx, from, b.program+"-workload", stamp)
 	if err == nil {
 		build := []string{"build", "-buildvcs=false", "-ldflags", stamp, "-o", b.program}

@@ -61,12 +61,20 @@ func TestVersus(t *testing.T) {
 	}
 }
 
-func TestVersusKnowsWhichCommitsHaveAMap(t *testing.T) {
+func TestVersusWantsARecentCommit(t *testing.T) {
 	t.Parallel()
-	skipWithoutCheckout(t)
 	c := checkout{".."}
-	if now, old := c.hasKeys(t.Context(), "HEAD"), c.hasKeys(t.Context(), "d7112318"); !now || old {
-		t.Errorf("this version has a map: %t; 0.13: %t", now, old)
+	if _, err := c.git(t.Context(), "rev-parse", "--verify", oldestCommit+"^"); err != nil {
+		t.Skipf("no history: %v", err)
+	}
+	code, _, stderr := try("versus", oldestCommit+"^", "--out", t.TempDir())
+	if code != exitUsage || !strings.Contains(stderr, "from before 0.18") {
+		t.Errorf("exit code %d, %q, want a refusal that names the oldest release", code, stderr)
+	}
+	for _, commit := range []string{oldestCommit, "HEAD"} {
+		if err := c.checkNotTooOld(t.Context(), &side{commit: commit}); err != nil {
+			t.Errorf("%s: %v", commit, err)
+		}
 	}
 }
 

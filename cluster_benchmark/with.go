@@ -125,17 +125,6 @@ var inspectWorkload = sync.OnceValues(func() (found inspected, err error) {
 	return found, err
 })
 
-// checkTakesWorkload refuses a commit that can't be built with the workload, if there is one.
-func (c *checkout) checkTakesWorkload(ctx context.Context, b *side) error {
-	if !own.Linked() {
-		return nil
-	}
-	if _, err := c.git(ctx, "cat-file", "-e", b.commit+":cluster_benchmark/with.go"); err != nil {
-		return usagef("versus: the suite of %s has no --with, want a later commit", b.name)
-	}
-	return nil
-}
-
 // linkWorkload returns the environment and the flags with which go build adds the workload, if
 // there is one, to the suite in source. The files for that go into dir. stamp has the suite's
 // linker flags.

@@ -270,15 +270,10 @@ func TestOptionsAreChecked(t *testing.T) {
 	for want, o := range map[string]Options{
 		"nodes 4: want 3 or 5":             {Nodes: 4, Duration: time.Minute},
 		"groups 0: want 1 to 64":           {Nodes: 3, Duration: time.Minute},
-		"groups 2: want 1 beside an older": {Nodes: 3, Groups: 2, Duration: time.Minute, From: "older"},
 		"duration 1ms: want 1s or":         {Nodes: 3, Groups: 1, Duration: time.Millisecond},
 		"net udp: want tcp, plain, gnet, ": {Nodes: 3, Groups: 1, Duration: time.Minute, Net: "udp"},
-		"net tls: want another beside an":  {Nodes: 3, Groups: 1, Duration: time.Minute, Net: "tls", From: "older"},
-		"net gnet-tls: want another":       {Nodes: 3, Groups: 1, Duration: time.Minute, Net: "gnet-tls", From: "older"},
 		"wal-backend bolt: want direct or": {Nodes: 3, Groups: 1, Duration: time.Minute, WALBackend: "bolt"},
-		"wal-backend tidwall: want direct": {Nodes: 3, Groups: 1, Duration: time.Minute, WALBackend: "tidwall", From: "older"},
 		"wal-writes direct: want another":  {Nodes: 3, Groups: 1, Duration: time.Minute, WALBackend: "tidwall", WALWrites: "direct"},
-		"compression s2: want none":        {Nodes: 3, Groups: 1, Duration: time.Minute, Compression: codec.CompressionS2, From: "older"},
 		"calm -1s: want 0s or more":        {Nodes: 3, Groups: 1, Duration: time.Minute, Calm: -time.Second},
 		"faults kill: want some of kill-":  {Nodes: 3, Groups: 1, Duration: time.Minute, Faults: []string{"kill"}},
 	} {

@@ -314,8 +314,12 @@ func (p *page) Mixed() bool { return p.Rounds != "" && slices.ContainsFunc(p.Run
 
 // MeasuredFiles returns the files that Differences has a value for.
 func (p *page) MeasuredFiles() (files []Saying) {
+	isMeasured := map[int]bool{}
+	for _, r := range p.measured() {
+		isMeasured[r.file] = true
+	}
 	for i, file := range p.Files {
-		if slices.ContainsFunc(p.measured(), func(r *run) bool { return r.file == i }) {
+		if isMeasured[i] {
 			files = append(files, file)
 		}
 	}
