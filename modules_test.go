@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestImportedModulesRequireTheNewestRelease: a program that gets only a nested module ignores its
+// TestImportedModulesRequireTheLastRelease: a program that gets only a nested module ignores its
 // replace directive, and so gets the engine that the module requires.
-func TestImportedModulesRequireTheNewestRelease(t *testing.T) {
+func TestImportedModulesRequireTheLastRelease(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(name)
 		if err != nil {

@@ -30,18 +30,18 @@ func (c changes) include(watched watch) bool {
 	return c.base == "" || slices.ContainsFunc(c.files, watched)
 }
 
-// changesSince is [repository.changes] with the newest release in .ci/released.
+// changesSince is [repository.changes] with the release in .ci/released.
 func (r repository) changesSince(given string) (changes, error) {
 	released, err := r.released()
 	if err != nil {
 		return changes{}, err
 	}
-	return r.changes(given, released[len(released)-1])
+	return r.changes(given, released)
 }
 
 // changes compares the working tree with the base. The package comment has the rules.
-func (r repository) changes(given, newestRelease string) (changes, error) {
-	c, err := r.findBase(given, newestRelease)
+func (r repository) changes(given, release string) (changes, error) {
+	c, err := r.findBase(given, release)
 	if err != nil || c.base == "" {
 		return c, err
 	}
@@ -54,7 +54,7 @@ func (r repository) changes(given, newestRelease string) (changes, error) {
 	return c, err
 }
 
-func (r repository) findBase(given, newestRelease string) (changes, error) {
+func (r repository) findBase(given, release string) (changes, error) {
 	if given != "" {
 		base, err := r.git("merge-base", "--end-of-options", given, "HEAD")
 		if err != nil {
@@ -73,5 +73,5 @@ func (r repository) findBase(given, newestRelease string) (changes, error) {
 	if err == nil && fork != head {
 		return changes{base: fork, origin: "where HEAD left origin/main"}, nil
 	}
-	return changes{base: newestRelease, origin: "the newest release"}, nil
+	return changes{base: release, origin: "the last release"}, nil
 }

@@ -88,9 +88,9 @@ func (t *tree) moduleChecks() (checks []check) {
 
 // The paths that start the comparisons with releases, besides the code that those import.
 var (
-	sceneSources   = []string{"{codec,engine,netio,pipeline,wal,internal/scenes}/", releasedList}
-	siteSources    = []string{"{engine/tests/sites,internal/release,internal/site}/", releasedList}
-	upgradeSources = []string{"{cluster_benchmark/upgrade,internal/release}/", releasedList}
+	sceneSources   = []string{"{codec,engine,netio,pipeline,wal,internal/scenes}/", releasedFile}
+	siteSources    = []string{"{engine/tests/sites,internal/release,internal/site}/", releasedFile}
+	upgradeSources = []string{"{cluster_benchmark/upgrade,internal/release}/", releasedFile}
 )
 
 // flowSources has the code of flow control, and the modeled sites that test it.

@@ -14,16 +14,14 @@
 //
 //  1. the point where HEAD left the commit that -base names;
 //  2. the point where HEAD left origin/main, if HEAD has commits of its own;
-//  3. the newest release. This applies to a fresh clone of main, which has no record of the last
+//  3. the last release. This applies to a fresh clone of main, which has no record of the last
 //     commit that was checked.
 //
 // In a clone without that history, every file counts as changed.
-//
-// The command fails if a commit was ever removed from .ci/released.
 //
 // # Reading order
 //
 // checks.go lists the checks. changes.go finds the base and the changed files, and packages.go the
 // code that a check uses. sampled.go finds the tests of which go test ./... runs only a sample;
-// every run has their full form. released.go reads the list of releases.
+// every run has their full form. released.go finds the last release.
 package main

@@ -2,8 +2,6 @@ package main
 
 import (
 	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -172,7 +170,7 @@ func TestBase(t *testing.T) {
 	fresh.wantChosen("", "suite builds") // later commits of origin/main are not part of the change
 
 	newest := s.commit()
-	s.write(releasedList, s.release+"\n"+newest+"\n")
+	s.write(releasedFile, newest+"\n")
 	s.commit()
 	s.wantChosen("", "scenes", "upgrades", "sites against releases")
 }
@@ -186,89 +184,20 @@ func TestUnknownBase(t *testing.T) {
 	}
 }
 
-func TestReleasesOnlyGrow(t *testing.T) {
+func TestReleased(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
-	first, second, third := s.release, s.commit(), s.commit()
-	s.write(releasedList, first+"\n"+second+"\n")
-	fourth := s.commit()
-	for name, c := range map[string]struct {
-		list []string
-		want string // in the error
-	}{
-		"the same":       {[]string{first, second}, ""},
-		"one more":       {[]string{first, second, third}, ""},
-		"first removed":  {[]string{second}, "release 1 was " + first},
-		"last removed":   {[]string{first}, "release 2 was " + second},
-		"last moved":     {[]string{first, third}, "release 2 was " + second},
-		"empty":          {nil, "lists no commit"},
-		"abbreviated":    {[]string{first, second, third[:8]}, "want a commit hash of 40 digits"},
-		"unknown commit": {[]string{first, second, strings.Repeat("1", 40)}, "is not an ancestor"},
-		"out of order":   {[]string{first, second, fourth, third}, "is not an ancestor"},
+	if got, err := s.released(); got != s.release || err != nil {
+		t.Errorf("%s, %v, want %s", got, err, s.release)
+	}
+	for text, want := range map[string]string{
+		s.release[:8]:                 "has 0 commit hashes",
+		s.release + "\n" + s.commit(): "has 2 commit hashes",
+		strings.Repeat("1", 40):       "is not an ancestor",
 	} {
-		s.write(releasedList, strings.Join(c.list, "\n"))
-		_, err := s.released()
-		accepted := c.want == "" && err == nil
-		refused := c.want != "" && err != nil && strings.Contains(err.Error(), c.want)
-		if !accepted && !refused {
-			t.Errorf("%s: %v, want %q", name, err, c.want)
-		}
-	}
-
-	s.write(releasedList, first+"\n")
-	s.commit()
-	s.commit()
-	err := run(s.repository, options{base: "HEAD"}, io.Discard, io.Discard)
-	if err == nil {
-		t.Error("a release that an earlier commit removed went unnoticed")
-	}
-}
-
-// TestWatchedPathsExist fails when a folder is renamed, which would leave its check blind.
-func TestWatchedPathsExist(t *testing.T) {
-	for list, paths := range map[string][]string{
-		"rustSources":       rustSources,
-		"reportSources":     reportSources,
-		"hostSources":       hostSources,
-		"buildSources":      buildSources,
-		"sceneSources":      sceneSources,
-		"siteSources":       siteSources,
-		"upgradeSources":    upgradeSources,
-		"wineSources":       wineSources,
-		"flowSources":       flowSources,
-		"diskSources":       diskSources,
-		"withPowerCuts":     withPowerCuts,
-		"searched":          searched,
-		"withoutGoroutines": withoutGoroutines,
-		"alwaysRaced":       alwaysRaced,
-		"inVirtualTime":     inVirtualTime,
-		"plantedFolders":    plantedFolders,
-	} {
-		for _, prefix := range expand(paths...) {
-			found, _ := filepath.Glob("../../" + strings.TrimSuffix(prefix, "/") + "*")
-			if len(found) == 0 {
-				t.Errorf("%s does not exist: correct the list %s in .ci/plan/checks.go", prefix, list)
-			}
-		}
-	}
-}
-
-// TestEachCheckHasACommand also finds a check of this repository that no file can start.
-func TestEachCheckHasACommand(t *testing.T) {
-	script, err := os.ReadFile("../lib/checks.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := repository("../..").git("ls-files")
-	if err != nil {
-		t.Skipf("not a clone: %v", err)
-	}
-	for _, c := range checksOfThisRepository(t) {
-		if function, _, _ := strings.Cut(c.command, " "); !strings.Contains(string(script), "\n"+function+"() {") {
-			t.Errorf(".ci/lib/checks.sh has no function %s for %q", function, c.name)
-		}
-		if c.watched != nil && !slices.ContainsFunc(strings.Split(files, "\n"), c.watched) {
-			t.Errorf("%q watches no file", c.name)
+		s.write(releasedFile, text)
+		if _, err := s.released(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func newSample(t *testing.T) *sample {
 		s.write(file, text)
 	}
 	s.release = s.commit()
-	s.write(releasedList, "# Releases.\n"+s.release+"\n")
+	s.write(releasedFile, "# Releases.\n"+s.release+"\n")
 	s.commit()
 	return s
 }

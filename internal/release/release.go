@@ -12,23 +12,22 @@ import (
 	"testing"
 )
 
-// ListFile is the file that lists the released commits, relative to the checkout.
-const ListFile = ".ci/released"
-
-// List returns the released commits, oldest first.
-func List(t *testing.T, checkout string) (all []string) {
+// Last returns the commit of the last release, which ends the file .ci/released.
+func Last(t *testing.T, checkout string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(checkout, ListFile))
+	text, err := os.ReadFile(filepath.Join(checkout, ".ci", "released"))
 	must(t, err)
-	for line := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(line, "#") {
-			all = append(all, strings.Fields(line)...)
-		}
+	words := strings.Fields(string(text))
+	return words[len(words)-1]
+}
+
+// Commit returns the commit that a flag names: that of [Last] for "released", else the value.
+func Commit(t *testing.T, checkout, value string) string {
+	t.Helper()
+	if value == "released" {
+		return Last(t, checkout)
 	}
-	if len(all) == 0 {
-		t.Fatalf("%s lists no commit", ListFile)
-	}
-	return all
+	return value
 }
 
 // Overlay returns a file for the -overlay flag of the go command. It replaces the sources of a

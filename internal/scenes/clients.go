@@ -2,7 +2,6 @@ package scenes
 
 import (
 	"context"
-	"reflect"
 	"sync/atomic"
 	"time"
 
@@ -28,19 +27,11 @@ func (s *stage) send(r *engine.Raft, n int, data []byte) *answers {
 	return a
 }
 
-// sendBulk proposes n rows as bulk writes. It skips the scene before version 0.7, which has neither
-// SubmitAsync nor Proposal.Bulk, and names both indirectly so that the other scenes compile there.
+// sendBulk proposes n rows as bulk writes.
 func (s *stage) sendBulk(r *engine.Raft, n int) *answers {
-	submitter, ok := any(r).(interface {
-		SubmitAsync(context.Context, engine.Proposal, func(engine.Result, error)) error
-	})
-	if !ok {
-		s.Skip("this version has no bulk writes")
-	}
-	p, a := engine.Proposal{Data: row}, &answers{}
-	reflect.ValueOf(&p).Elem().FieldByName("Bulk").SetBool(true)
+	a := &answers{}
 	for range n {
-		s.must(submitter.SubmitAsync(context.Background(), p, a.take))
+		s.must(r.SubmitAsync(context.Background(), engine.Proposal{Data: row, Bulk: true}, a.take))
 	}
 	return a
 }

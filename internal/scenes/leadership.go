@@ -71,8 +71,6 @@ func transferFromSlowLeader(s *stage) {
 	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
 }
 
-const transferFails = "0.9 appends all bulk writes, so the leadership does not move and other writes wait"
-
 // transferBesideBulk: half a minute of rows from ProposeAsync waits, and the caller of a transfer
 // has 10 s. The leadership moves, and the next leader serves writes.
 func transferBesideBulk(s *stage) {
@@ -82,19 +80,18 @@ func transferBesideBulk(s *stage) {
 	time.Sleep(2 * time.Second)
 	began := time.Now()
 	s.fails("errors of the transfer", leader.TransferLeadership(s.within(10*time.Second), 2))
-	s.wait("transfer", time.Since(began), 10*time.Second).
-		differs("0.6 refuses the rows, and 0.9 fails after a second; now the accepted rows are served for most of the caller's time", v06, v09)
+	s.wait("transfer", time.Since(began), 10*time.Second)
 	next := site.Arrive(10, time.Second, site.Submit(s.nodes[2], engine.Proposal{Data: cheap, Forward: true})).Wait()
 	s.wait("slowest write afterwards", next.Quantile(1), 2*time.Second)
 	s.failed("failed writes afterwards", next)
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
-	s.refusals("refused rows", a, 70).differs(transferFails, v09)
+	s.refusals("refused rows", a, 70)
 }
 
 // leaveBesideBulk: the leadership moves while half a minute of bulk rows waits. They don't get
 // ahead of other writes on that occasion, and each is either applied or answered with an error.
-func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) (refused *outcome) {
+func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) {
 	leader := s.start(3)
 	// A closing leader asks its followers in turn. Equal ones would catch up at the same virtual
 	// instant, and might both start an election.
@@ -112,17 +109,15 @@ func leaveBesideBulk(s *stage, leave func(leader *engine.Raft) error) (refused *
 	time.Sleep(30 * time.Second)
 	s.count("callbacks", a.all.Load(), rows)
 	s.mistakes("rows that were confirmed and lost", max(0, a.all.Load()-a.failed.Load()-s.machines[2].rows.Load()))
-	return s.refusals("refused rows", a, 95)
+	s.refusals("refused rows", a, 95)
 }
 
-func bulkAtTransfer(s *stage) {
-	leaveBesideBulk(s, s.transfer).differs(transferFails, v09)
-}
+func bulkAtTransfer(s *stage) { leaveBesideBulk(s, s.transfer) }
 
 func bulkAtPriority(s *stage) {
 	leaveBesideBulk(s, func(r *engine.Raft) error {
 		return errorOf(r.ChangeMembership(s.within(10*time.Second), engine.SetNode(engine.Node{ID: 2, Priority: 1})))
-	}).differs(transferFails, v09)
+	})
 }
 
 func bulkAtClose(s *stage) { leaveBesideBulk(s, (*engine.Raft).Close) }
@@ -144,6 +139,5 @@ func leaderCallbacks(s *stage) {
 	time.Sleep(5 * time.Second)
 	s.must(leader.TransferLeadership(s.within(10*time.Second), 2))
 	time.Sleep(5 * time.Second)
-	s.count("starts of the job under two leaders", starts.Load(), 2).
-		differs("0.9 names a leadership again when the leader's data appears, so the job starts twice", v09)
+	s.count("starts of the job under two leaders", starts.Load(), 2)
 }

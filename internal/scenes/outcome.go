@@ -2,30 +2,8 @@ package scenes
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 )
-
-// version names a release by its commit.
-type version string
-
-const (
-	v06  version = "7310e123"
-	v09  version = "9facb61b"
-	v010 version = "5f002f6d"
-	v011 version = "9efe6f7f"
-	v012 version = "91351bea"
-	v013 version = "d7112318"
-	v014 version = "cce348cb"
-	v015 version = "9139bc97"
-	v016 version = "bde986e4"
-	v017 version = "c5936584"
-)
-
-// bases are the releases that the checkout is compared with. With only the newest, each regression
-// that was released would become the baseline.
-var bases = []version{v06, v09, v010, v011, v012, v013, v014, v015, v016, v017}
 
 // kind says how an outcome is compared. For every kind but exact, less is better.
 type kind string
@@ -54,13 +32,7 @@ type outcome struct {
 	Value int64
 	// Promise is the value that the present code must have if Kind is exact, and else its limit.
 	Promise int64
-	// Reason explains a deliberate difference from the releases in From.
-	Reason string
-	From   []version
 }
-
-// differs declares that the outcome deliberately differs from that of some releases, or is worse.
-func (o *outcome) differs(reason string, from ...version) { o.Reason, o.From = reason, from }
 
 func (o outcome) keepsPromise() bool {
 	if o.Kind == exact {
@@ -85,28 +57,13 @@ func (o outcome) matches(base int64) bool {
 	}
 }
 
-// problem returns what is wrong with an outcome beside that of a base, or "". Any declaration
-// counts for a commit that is not one of the [bases].
-func (o outcome) problem(base version, value int64) string {
-	declared, isBase := slices.Contains(o.From, base), slices.Contains(bases, base)
-	switch differs := !o.matches(value); {
-	case differs && !declared && (isBase || len(o.From) == 0):
-		return fmt.Sprintf("changes what programs of %s see; undo that, or declare it with differs", base)
-	case !differs && declared:
-		return fmt.Sprintf("does not differ from %s; remove it from the call of differs", base)
-	}
-	return ""
-}
-
-// problems returns what is wrong with an outcome, given its value in each base that has one.
-func (o outcome) problems(before map[version]int64) (found []string) {
+// problems returns what is wrong with an outcome, given its value in the base.
+func (o outcome) problems(base int64) (found []string) {
 	if !o.keepsPromise() {
 		found = append(found, fmt.Sprintf("breaks the promise of %s", o.format(o.Promise)))
 	}
-	for _, base := range slices.Sorted(maps.Keys(before)) {
-		if problem := o.problem(base, before[base]); problem != "" {
-			found = append(found, problem)
-		}
+	if !o.matches(base) {
+		found = append(found, "changes what programs see")
 	}
 	return found
 }

@@ -42,68 +42,67 @@ type stage struct {
 	*site.Site
 	nodes    map[engine.NodeID]*engine.Raft
 	machines map[engine.NodeID]*machine
-	outcomes []*outcome
+	outcomes []outcome
 }
 
 func newStage(t *testing.T) *stage {
 	return &stage{T: t, Site: site.New(t, zones), nodes: map[engine.NodeID]*engine.Raft{}, machines: map[engine.NodeID]*machine{}}
 }
 
-func (s *stage) record(name string, k kind, value, promise int64) *outcome {
-	o := &outcome{Name: name, Kind: k, Value: value, Promise: promise}
-	s.outcomes = append(s.outcomes, o)
-	return o
+func (s *stage) record(name string, k kind, value, promise int64) {
+	s.outcomes = append(s.outcomes, outcome{Name: name, Kind: k, Value: value, Promise: promise})
 }
 
 // count records a number that must be exactly the promised one.
-func (s *stage) count(name string, value, promise int64) *outcome {
-	return s.record(name, exact, value, promise)
+func (s *stage) count(name string, value, promise int64) {
+	s.record(name, exact, value, promise)
 }
 
 // mistakes records how often something has happened that must never happen. Unlike a count, it may
 // fall without a declaration, since no program relies on a mistake.
-func (s *stage) mistakes(name string, value int64) *outcome {
-	return s.record(name, mistake, value, 0)
+func (s *stage) mistakes(name string, value int64) {
+	s.record(name, mistake, value, 0)
 }
 
 // fails records a mistake if a call has returned an error.
-func (s *stage) fails(name string, err error) *outcome {
+func (s *stage) fails(name string, err error) {
 	if err == nil {
-		return s.mistakes(name, 0)
+		s.mistakes(name, 0)
+		return
 	}
 	s.Logf("%s: %v", name, err)
-	return s.mistakes(name, 1)
+	s.mistakes(name, 1)
 }
 
 // failed records each failed call as a mistake.
-func (s *stage) failed(name string, calls site.Results) *outcome {
+func (s *stage) failed(name string, calls site.Results) {
 	failed := calls.Failed()
 	if len(failed) > 0 {
 		s.Logf("%s: %v", name, failed[0].Err)
 	}
-	return s.mistakes(name, int64(len(failed)))
+	s.mistakes(name, int64(len(failed)))
 }
 
 // refusals records which share of some accepted writes has got an error, rounded up to a
 // percentage.
-func (s *stage) refusals(name string, a *answers, percentMax int64) *outcome {
-	return s.record(name, failures, percent(a.failed.Load(), a.all.Load()), percentMax)
+func (s *stage) refusals(name string, a *answers, percentMax int64) {
+	s.record(name, failures, percent(a.failed.Load(), a.all.Load()), percentMax)
 }
 
 func percent(part, all int64) int64 { return (100*part + all - 1) / max(all, 1) }
 
-func (s *stage) wait(name string, value, atMost time.Duration) *outcome {
-	return s.record(name, wait, value.Milliseconds(), atMost.Milliseconds())
+func (s *stage) wait(name string, value, atMost time.Duration) {
+	s.record(name, wait, value.Milliseconds(), atMost.Milliseconds())
 }
 
 // failures records which share of some calls has failed, rounded up to a percentage.
-func (s *stage) failures(name string, calls site.Results, percentMax int64) *outcome {
+func (s *stage) failures(name string, calls site.Results, percentMax int64) {
 	failed, all := int64(len(calls.Failed())), int64(len(calls))
-	return s.record(name, failures, percent(failed, all), percentMax)
+	s.record(name, failures, percent(failed, all), percentMax)
 }
 
-func (s *stage) size(name string, used, usedMax int64) *outcome {
-	return s.record(name, size, used/kib, usedMax/kib)
+func (s *stage) size(name string, used, usedMax int64) {
+	s.record(name, size, used/kib, usedMax/kib)
 }
 
 // must ends a scene whose preparation has failed.

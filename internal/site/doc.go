@@ -26,7 +26,7 @@
 // Virtual time stands still while a goroutine waits for a mutex. A test therefore hangs if code
 // holds a contended mutex across a sync, or if it uses a real socket.
 //
-// Package scenes builds this package with released engines, so it uses only the API of version 0.6.
+// Package scenes builds this package with the last release, so it uses only that version's API.
 //
 // # Reading order
 //

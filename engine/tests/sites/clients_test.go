@@ -94,7 +94,8 @@ func (c scenario) writeAt(t *testing.T, r *engine.Raft) writeFunc {
 	case "ProposeBatch":
 		return func(ctx context.Context, data []byte) error { return testbed.Err(r.ProposeBatch(ctx, [][]byte{data})) }
 	case "pool":
-		return pooledWrite(r)
+		pool := engine.NewSessionPool(r)
+		return func(ctx context.Context, data []byte) error { return testbed.Err(pool.Do(ctx, data)) }
 	case "session":
 		session, err := r.OpenSession(t.Context(), engine.Forwarding())
 		if err != nil {
@@ -115,34 +116,6 @@ func giveUpIfOpen(session *engine.Session, err error) error {
 	}
 	return err
 }
-
-// pooledWrite writes through a pool of sessions. clients_pool_test.go replaces it with the engine's
-// pool, in the versions that have one.
-var pooledWrite = writeWithIdleSessions
-
-// writeWithIdleSessions gives each call a session and reuses it, as a program of 0.11 had to.
-func writeWithIdleSessions(r *engine.Raft) writeFunc {
-	idle := make(chan *engine.Session, 1<<14) // more than the calls that a site has in flight
-	return func(ctx context.Context, data []byte) (err error) {
-		var session *engine.Session
-		select {
-		case session = <-idle:
-		default:
-			if session, err = r.OpenSession(ctx, engine.Forwarding()); err != nil {
-				return errNoSession
-			}
-		}
-		err = giveUpIfOpen(session, testbed.Err(session.Do(ctx, data)))
-		if _, expired := errors.AsType[*engine.SessionExpiredError](err); !expired {
-			idle <- session
-		}
-		return err
-	}
-}
-
-// errNoSession means that a write was never proposed, even if the outcome of the opening is
-// unknown.
-var errNoSession = errors.New("no session was opened")
 
 func submitAsync(r *engine.Raft, p engine.Proposal) site.Call {
 	return func(ctx context.Context) error { return submitAndAwait(ctx, r, p, make(chan error, 1)) }

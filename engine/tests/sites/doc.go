@@ -7,23 +7,21 @@
 // CI runs -sites.dense, which lies between that and the full form, when flow control has changed.
 // -sites.seed draws other random sites.
 //
-// # Comparing with releases
+// # Comparing with the last release
 //
 //	go test ./engine/tests/sites -run AgainstReleases -timeout 0 -sites.base released -sites.seed 1000 -sites.count 200
 //
-// This runs random services with the checkout and with each base, and fails for the seeds that are
-// clearly worse. Even seeds are below capacity, and odd ones above. The base is a list of commits,
-// or "released" for all releases since 0.11. -sites.subject judges a commit instead of the
-// checkout, and -v prints every run. CI runs the first seeds when the engine has changed.
+// This runs random services with the checkout and with the base, and fails for the seeds that are
+// clearly worse. Even seeds are below capacity, and odd ones above. The base is a commit, or
+// "released". -sites.subject judges a commit instead of the checkout, and -v prints every run. CI
+// runs the first seeds when the engine has changed.
 //
 // Runs differ, so each version runs a site a fixed number of times, with the same series of
 // arrivals. The site fails if the mean of a figure is worse by more than its margin.
-// figures.worseThan has the margins. acceptedLosses lists the known differences, which fail if they
-// grow.
+// figures.worseThan has the margins.
 //
-// The first 16 sites run 1 to 40 times, according to their measured scatter. Those with several
-// runs leave out 0.13 to 0.16, which behave like 0.17. Other sites run 8 times, which is too few
-// for some overloads. -sites.runs sets another number.
+// The first 16 sites run 1 to 40 times, according to their measured scatter. Other sites run 8
+// times, which is too few for some overloads. -sites.runs sets another number.
 //
 // # Reading order
 //

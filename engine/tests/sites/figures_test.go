@@ -2,7 +2,6 @@ package sites
 
 import (
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -49,7 +48,7 @@ func (n tally) with(err error) tally {
 	n.Calls++
 	if err == nil {
 		n.Done++
-	} else if engine.FateOf(err) == engine.FateUnknown && !errors.Is(err, errNoSession) {
+	} else if engine.FateOf(err) == engine.FateUnknown {
 		n.Unknown++
 	}
 	return n

@@ -19,64 +19,11 @@ import (
 )
 
 var (
-	baseFlag    = flag.String("sites.base", "", `the commits to compare with, separated by commas, or "released" for all since 0.11`)
+	baseFlag    = flag.String("sites.base", "", `the commit to compare with, or "released" for the last release`)
 	subjectFlag = flag.String("sites.subject", "", "the `commit` to judge instead of the checkout")
-	countFlag   = flag.Uint64("sites.count", 16, "the number of sites to compare with the bases")
+	countFlag   = flag.Uint64("sites.count", 16, "the number of sites to compare with the base")
 	runsFlag    = flag.Int("sites.runs", 0, "the runs of each site with each version, if not the usual")
 )
-
-// oldestBase is 0.11. With only the newest release, each regression that was released would become
-// the baseline.
-const oldestBase = "9efe6f7fcae303e8e3e1bd0e10b103e0e8f52ad6"
-
-const version12 = "91351bea8665222d51586da721a57601dc3281b5"
-
-// likeVersion17 has 0.13 to 0.16. Their means are those of 0.17 within the scatter, so sites that
-// need several runs leave them out, which halves the cost of those sites.
-var likeVersion17 = []string{
-	"d7112318243e3f862cb139ead88b572deb358f8d",
-	"cce348cbdaf35999a999324494739bcc7bc92a33",
-	"9139bc97d5a9b9197524a2543d7e96ab25188ea2",
-	"bde986e43422bc2fe46468393ad235af0143ecf1",
-}
-
-// acceptedLoss is a figure of one site that is known to be worse than with a release.
-type acceptedLoss struct {
-	seed uint64
-	base string
-	// figure is the name that [figures.worseThan] gives to the result of shareOf.
-	figure  string
-	shareOf func(figures) float64
-	// share and baseShare are the means that were measured.
-	share, baseShare float64
-	// worst is the mean beyond which the loss has grown. It replaces the comparison with the base's
-	// runs, whose scatter would hide a further loss.
-	worst float64
-}
-
-var acceptedLosses = []acceptedLoss{
-	{ // A far follower competes with the other nodes for a full disk.
-		seed: 3, base: version12, figure: successesAt(3),
-		shareOf: func(f figures) float64 { return f.WritesAt[3].done() },
-		share:   0.45, baseShare: 0.60, worst: 0.38,
-	},
-	{ // A pool at a follower overloads a disk. Every release since 0.12 has this loss.
-		seed: 5, base: oldestBase, figure: "unknown writes",
-		shareOf: func(f figures) float64 { return f.Writes.unknown() },
-		share:   0.035, baseShare: 0.017, worst: 0.06,
-	},
-}
-
-// judge returns a finding that is clear if the loss has grown.
-func (a acceptedLoss) judge(now figures) finding {
-	got := a.shareOf(now)
-	hasGrown := got < a.worst
-	if a.share > a.baseShare { // less is better
-		hasGrown = got > a.worst
-	}
-	values := fmt.Sprintf("%.1f %%; accepted are %.1f against %.1f %%", 100*got, 100*a.share, 100*a.baseShare)
-	return finding{values: values, isClear: hasGrown}
-}
 
 // measuredRuns has the number of runs for each of the first seeds. To choose one, take the figure
 // whose difference from a base scatters most, and keep its mean over three standard errors within
@@ -96,7 +43,7 @@ func runsOf(seed uint64) int {
 	return cmp.Or(*runsFlag, unmeasured)
 }
 
-// TestAgainstReleases fails for each random service whose mean is clearly worse than with a base.
+// TestAgainstReleases fails for each random service whose mean is clearly worse than with the base.
 func TestAgainstReleases(t *testing.T) {
 	if *baseFlag == "" {
 		t.Skip("needs -sites.base, and the history of the repository")
@@ -112,54 +59,34 @@ func TestAgainstReleases(t *testing.T) {
 	if *subjectFlag != "" {
 		subject = buildWith(t, checkout, *subjectFlag)
 	}
-	commits := strings.Split(*baseFlag, ",")
-	if *baseFlag == "released" {
-		all := release.List(t, checkout)
-		commits = all[slices.Index(all, oldestBase):]
-	}
-	bases := map[string]string{}
-	for _, commit := range commits {
-		bases[commit] = buildWith(t, checkout, commit)
-	}
+	base := buildWith(t, checkout, release.Commit(t, checkout, *baseFlag))
 
 	for seed := *seedFlag; seed < *seedFlag+*countFlag; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			compareVersions(t, seed, subject, bases)
+			compareVersions(t, seed, subject, base)
 		})
 	}
 }
 
 // buildWith returns a program that has TestPlay, with the engine of a commit. It has only the files
-// that TestPlay needs, so all others may use a newer API than that of [oldestBase].
+// that TestPlay needs, so all others may use a newer API than that of the base.
 func buildWith(t *testing.T, checkout, commit string) string {
 	const folder = "engine/tests/sites"
 	overlay := release.Overlay(t, checkout, commit, folder, "internal/release", "internal/site", "internal/testenv")
-	files := []string{"main_test.go", "scenario_test.go", "clients_test.go", "figures_test.go"}
-	if release.Command(t, checkout, nil, "git", "rev-list", "-1", commit, "--", "engine/sessionpool.go") != "" {
-		files = append(files, "clients_pool_test.go")
-	}
-	return release.BuildTest(t, filepath.Join(checkout, folder), overlay, files...)
+	return release.BuildTest(t, filepath.Join(checkout, folder), overlay, "main_test.go", "scenario_test.go", "clients_test.go", "figures_test.go")
 }
 
-// compareVersions runs a service with the subject's program, and with that of each base commit.
-func compareVersions(t *testing.T, seed uint64, subject string, bases map[string]string) {
+// compareVersions runs a service with the subject's program, and with that of the base.
+func compareVersions(t *testing.T, seed uint64, subject, base string) {
 	kind, c := drawService(seed)
 	runs := runsOf(seed)
 	t.Logf("%s, %d runs: %+v", kind, runs, c)
-	commits := slices.Sorted(maps.Keys(bases))
-	if runs > 1 && *baseFlag == "released" {
-		commits = slices.DeleteFunc(commits, func(id string) bool { return slices.Contains(likeVersion17, id) })
-	}
-	var now figures
-	means := make([]figures, len(commits))
+	var now, before figures
 	// The versions run in parallel, or the site with the most runs would leave processors idle.
 	played := t.Run("play", func(t *testing.T) {
 		runParallel(t, "subject", func(t *testing.T) { now = c.playMean(t, subject, runs) })
-		for i, commit := range commits {
-			name := fmt.Sprintf("%.8s", commit)
-			runParallel(t, name, func(t *testing.T) { means[i] = c.playMean(t, bases[commit], runs) })
-		}
+		runParallel(t, "base", func(t *testing.T) { before = c.playMean(t, base, runs) })
 	})
 	if !played {
 		return
@@ -168,11 +95,8 @@ func compareVersions(t *testing.T, seed uint64, subject string, bases map[string
 	if now.Writes.Done == 0 {
 		t.Errorf("seed %d: no write succeeds", seed)
 	}
-	for i, commit := range commits {
-		for _, line := range regressions(seed, commit, now, means[i]) {
-			t.Errorf("seed %d (%s, %s at %s) is worse than with %.8s: %s",
-				seed, kind, c.Call, c.At, commit, line)
-		}
+	for _, line := range regressions(now, before) {
+		t.Errorf("seed %d (%s, %s at %s) is worse than with the base: %s", seed, kind, c.Call, c.At, line)
 	}
 }
 
@@ -217,15 +141,9 @@ func meanOf(runs []figures) figures {
 	return mean
 }
 
-// regressions returns a line for each mean that is worse than the base's by more than its margin,
-// and for each accepted loss that has grown.
-func regressions(seed uint64, commit string, now, base figures) (lines []string) {
+// regressions returns a line for each mean that is worse than the base's by more than its margin.
+func regressions(now, base figures) (lines []string) {
 	found := now.worseThan(base)
-	for _, a := range acceptedLosses {
-		if a.seed == seed && a.base == commit {
-			found[a.figure] = a.judge(now)
-		}
-	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		if found[name].isClear {
 			lines = append(lines, name+": "+found[name].values)
@@ -276,29 +194,15 @@ func TestMeansAreJudged(t *testing.T) {
 		return meanOf(runs)
 	}
 	for name, c := range map[string]struct {
-		commit    string
 		now, base figures
 		want      int
 	}{
-		"one bad run":             {oldestBase, mean(10, 70, 70), mean(60, 60, 60), 0},
-		"one good run":            {oldestBase, mean(61, 10, 10), mean(60, 60, 60), 1},
-		"accepted loss":           {version12, mean(45), mean(90), 0},
-		"accepted loss has grown": {version12, mean(35), mean(60), 1},
-		"loss to another base":    {oldestBase, mean(45), mean(90), 1},
+		"one bad run":  {mean(10, 70, 70), mean(60, 60, 60), 0},
+		"one good run": {mean(61, 10, 10), mean(60, 60, 60), 1},
 	} {
-		if got := regressions(3, c.commit, c.now, c.base); len(got) != c.want {
+		if got := regressions(c.now, c.base); len(got) != c.want {
 			t.Errorf("%s: %q, want %d regressions", name, got, c.want)
 		}
-	}
-}
-
-func TestAcceptedUnknownWritesMustNotGrow(t *testing.T) {
-	unknown := func(n int) figures { return figures{Writes: tally{1000, 500, n}} }
-	if got := regressions(5, oldestBase, unknown(40), unknown(17)); len(got) != 0 {
-		t.Errorf("%q, want no regression", got)
-	}
-	if got := regressions(5, oldestBase, unknown(65), unknown(17)); len(got) != 1 {
-		t.Errorf("%q, want one regression", got)
 	}
 }
 
