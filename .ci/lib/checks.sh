@@ -164,16 +164,6 @@ with_newest_go() {
     done
 }
 
-upgrades() {
-    local from=sample
-    [ -z "$everything" ] || from=released
-    if [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" = false ]; then
-        go_test cluster_benchmark/upgrade -upgrade.from "$from"
-    else
-        left_out "upgrades (no history; git fetch --unshallow)"
-    fi
-}
-
 # against_releases FOLDER [FLAG...] runs tests that compare the present code with released versions.
 against_releases() {
     if git cat-file -e "$(grep -v '^#' .ci/released | tail -n 1)^{commit}" 2>/dev/null; then
@@ -182,6 +172,8 @@ against_releases() {
         left_out "$1 against releases (no history; git fetch --unshallow)"
     fi
 }
+
+upgrades() { against_releases cluster_benchmark/upgrade -upgrade.from released; }
 
 scenes() { against_releases internal/scenes -scenes.base released; }
 

@@ -1,5 +1,3 @@
-//go:build !released
-
 package member
 
 import (
@@ -97,14 +95,18 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-// Level returns the protocol level of the cluster, as far as the node knows it; 0 if its engine has
-// no levels.
+// Level returns the protocol level of the cluster, as far as the node knows it.
 func (c *Client) Level(ctx context.Context) (uint64, error) {
 	return ask[uint64](ctx, c, kindLevel, request{})
 }
 
-// Syncs returns the syncs of the node's log since the previous call to its process. Nodes of
-// released builds don't know this request.
+// MemberData returns the node's membership as "ID=data", separated by spaces.
+func (c *Client) MemberData(ctx context.Context) (string, error) {
+	body, err := c.call(ctx, kindMemberData, request{})
+	return string(body), err
+}
+
+// Syncs returns the syncs of the node's log since the previous call to its process.
 func (c *Client) Syncs(ctx context.Context) (s Syncs, err error) {
 	body, err := c.call(ctx, kindSyncs, request{})
 	if err == nil {

@@ -31,14 +31,11 @@
 //   - A server answers every request that it has taken before Close returns.
 //   - A client that breaks the protocol loses its connection, and no other client does.
 //
-// # Engines of released commits
-//
-// Upgrade tests build this package with those engines, and with the tag released. Files without a
-// build constraint therefore use only the API of version 0.1. newest.go has the rest, and
-// released.go has substitutes for it.
+// Upgrade tests also build this package with the engine of the last release, so it can use only
+// that API.
 //
 // # Reading order
 //
-// config.go; node.go; plant.go, the planted bugs; machine.go; request.go; client.go; leader.go; the
-// protocol: message.go, link.go, connection.go, server.go, errors.go.
+// config.go; node.go; operations.go; drift.go; plant.go, the planted bugs; machine.go; request.go;
+// client.go; leader.go; the protocol: message.go, link.go, connection.go, server.go, errors.go.
 package member

@@ -44,11 +44,11 @@ func wireErrorIndex(err error) int {
 		return 0
 	case errors.Is(err, engine.ErrInitialized):
 		return 1
-	case errors.Is(err, engine.ErrNotMember) && classOf(err) == classOf(engine.ErrNotMember):
+	case errors.Is(err, engine.ErrNotMember) && engine.ClassOf(err) == engine.ClassOf(engine.ErrNotMember):
 		return len(wireErrors) - 1
 	}
 	return 2 + max(0, slices.IndexFunc(wireErrors[2:], func(like error) bool {
-		return classOf(like) == classOf(err) && engine.FateOf(like) == engine.FateOf(err)
+		return engine.ClassOf(like) == engine.ClassOf(err) && engine.FateOf(like) == engine.FateOf(err)
 	}))
 }
 

@@ -58,7 +58,7 @@ func TestStates(t *testing.T) {
 func FuzzReadState(f *testing.F) {
 	f.Add([]byte(written(f, &state{7, []uint64{5, 6}})))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if s, err := readState(bytes.NewReader(b)); err == nil && len(written(t, s)) > max(len(b), 6*8) { // an older build wrote nothing for an empty list
+		if s, err := readState(bytes.NewReader(b)); err == nil && len(written(t, s)) > len(b) {
 			t.Errorf("%x made %+v", b, s)
 		}
 	})

@@ -39,7 +39,7 @@ func (w Way) String() string {
 	}[w]
 }
 
-// Kinds of requests. Nodes of released builds know them by these numbers; those from 14 to 17 are
+// Kinds of requests. Nodes of 0.18 know them by these numbers; those from 14 to 17 are
 // taken, see [Done].
 const (
 	kindAppend     Kind = 2
@@ -60,6 +60,7 @@ const (
 	kindLeave      Kind = 21
 	kindLevel      Kind = 22 // of the cluster
 	kindSyncs      Kind = 23
+	kindMemberData Kind = 24
 )
 
 // request has the fields of a request, little endian, and the membership if nodes are named, or the
@@ -75,7 +76,7 @@ type request struct {
 type fields struct {
 	Millis  uint32 // for how long the node may try; 0 for as long as the connection lasts
 	Way     Way
-	_       uint32 // the number of a list, since older builds have several
+	_       uint32
 	Value   uint64
 	Session uint64
 	Serial  uint64
@@ -93,7 +94,7 @@ func (r *request) bytes() ([]byte, error) {
 	return append(b, r.dir...), err
 }
 
-// addressed returns a request to a group. One to group 1 has the form that older builds know.
+// addressed returns a request to a group. One to group 1 needs no prefix.
 func addressed(group codec.GroupID, k Kind, body []byte) (Kind, []byte) {
 	if group == 1 {
 		return k, body

@@ -24,15 +24,8 @@ func build(t *testing.T, checkout, name string, flags ...string) string {
 	return program
 }
 
-// hasLevels reports whether the engine of a commit announces a protocol level, and so has at least
-// level 2.
-func hasLevels(t *testing.T, checkout, commit string) bool {
-	t.Helper()
-	return release.Command(t, checkout, nil, "git", "ls-tree", "--name-only", commit, "codec/level.go") != ""
-}
-
 // older builds the program with the engine of a commit.
 func older(t *testing.T, checkout, commit string) string {
 	t.Helper()
-	return build(t, checkout, "old", "-tags", "released", "-overlay", release.Overlay(t, checkout, commit, presentFolders...))
+	return build(t, checkout, "old", "-overlay", release.Overlay(t, checkout, commit, presentFolders...))
 }

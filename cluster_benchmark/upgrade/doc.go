@@ -3,14 +3,13 @@
 //
 //	go test ./cluster_benchmark/upgrade -upgrade.from released -v
 //
-// builds the program with the present engine and with that of each commit in .ci/released. The
-// value "sample" chooses the oldest release, the first of each protocol level, the newest, and one
-// of the others, which depends on the hash of HEAD. The flag also takes commits of this checkout,
-// separated by commas. Both "released" and "sample" include version 0.18.
+// builds the program with the present engine and with that of the last release. The flag also takes
+// a later commit of this checkout.
 //
-// For each commit, a cluster of three old nodes is upgraded one node at a time, taken back, and
-// upgraded again with Config.EntryTime, while clients write through all of them. Each column has
-// the versions after a step, and its leader:
+// A cluster of three old nodes is upgraded one node at a time, taken back, and upgraded again with
+// Config.EntryTime, while clients write through all of them. That happens four times: plain, with
+// TLS, with Config.Join and member data, and with old nodes that are pinned to protocol level 1.
+// Each column has the versions after a step, and its leader:
 //
 //	step     1     2     3     4     5     6     7     8     9     10
 //	node 1   old   old   new   new   new   old   old   old   time  time
@@ -28,14 +27,15 @@
 //   - Every acknowledged write is on every node, once. A command of a session takes effect once,
 //     and a refused write never.
 //   - All nodes evict the same sessions.
-//   - An old version of level 1 refuses the data of a cluster at level 2, names the reason, and
-//     does no harm. A later one runs. All refuse level 6 in that way.
+//   - An old node below the cluster's level refuses its data, names the reason, and does no harm.
+//   - With Join, a node of either version joins under a leader of the other, and member data
+//     reaches all nodes after each restart.
 //   - At no time do all writes wait for longer than an election takes.
 //   - All nodes have the same state, also after they have read it from their disks again.
 //
 // # Reading order
 //
 // upgrade_test.go, the steps; load_test.go, the clients; sessions_test.go, the full table;
-// member_test.go, the processes; commits_test.go, the versions; build_test.go, the builds. Nodes
-// are those of package cluster_benchmark/member, and package safety checks their states.
+// member_test.go, the processes; build_test.go, the builds. Nodes are those of package
+// cluster_benchmark/member, and package safety checks their states.
 package upgrade

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/trust"
 	"github.com/millrace/millrace/wal"
@@ -27,10 +28,12 @@ type setup struct {
 	Backend              wal.Backend
 	Compression          codec.Compression
 	SessionsMax          int
-	EntryTime            time.Duration     // ignored by builds with an older engine
-	EventLoops           int               // likewise
-	ProtocolLevel        uint8             // likewise
-	TLS                  map[string]string // the files of engine.TLS; nil for none
+	EntryTime            time.Duration
+	EventLoops           int
+	ProtocolLevel        engine.Level
+	TLS                  *engine.TLS
+	Join                 []string
+	MemberData           string
 }
 
 // node is a node, whose process is replaced now and then.
@@ -42,6 +45,7 @@ type node struct {
 	child  *cleanup.Child
 	stdin  io.Closer
 	log    cleanup.Output
+	starts int
 }
 
 func newNode(t *testing.T, id codec.NodeID) *node {
@@ -69,13 +73,13 @@ func newNode(t *testing.T, id codec.NodeID) *node {
 	return n
 }
 
-// useTLSInLoops gives the node TLS, and an event loop while it runs the newest version.
+// useTLSInLoops gives the node TLS and an event loop.
 func (n *node) useTLSInLoops(t *testing.T, authority *trust.Authority) {
 	issued, err := authority.Issue("upgrade", n.setup.ID)
 	must(t, err)
 	files, err := issued.Write(t.TempDir(), "node", authority)
 	must(t, err)
-	n.setup.TLS = map[string]string{"Certificate": files.Certificate, "Key": files.Key, "Authorities": files.Authorities}
+	n.setup.TLS = &engine.TLS{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
 	n.setup.EventLoops = 1
 }
 

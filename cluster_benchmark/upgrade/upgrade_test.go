@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,13 +13,13 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/release"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/internal/trust"
 )
 
-var from = flag.String("upgrade.from", "",
-	`commits of this checkout to upgrade from, separated by commas; "released" for all in `+release.ListFile+`, or "sample" for some of those`)
+var from = flag.String("upgrade.from", "", `the commit of this checkout to upgrade from; "released" for the last release`)
 
 // stallMax bounds the time without an answer to any write. An election takes up to two seconds by
 // default, and a client may have waited for one of its writes for another second. The rest is for
@@ -31,9 +32,24 @@ type cluster struct {
 	load     *load
 	idle     *idleSessions
 	old, new string // the builds
-	oldKnows bool   // the old version has protocol level 2
-	// authority is nil unless the nodes use TLS, the new ones in event loops.
-	authority *trust.Authority
+	variant
+}
+
+// variant is what a cluster uses besides the defaults.
+type variant struct {
+	name string
+	tls  bool
+	// join makes the nodes find each other, and publish member data.
+	join bool
+	// oldLevel is the ProtocolLevel of the old version.
+	oldLevel engine.Level
+}
+
+var variants = []variant{
+	{name: "plain"},
+	{name: "TLS", tls: true},
+	{name: "Join and member data", join: true},
+	{name: "old nodes pinned to level 1", oldLevel: 1},
 }
 
 // version is a build of the node's program, with its settings.
@@ -74,47 +90,48 @@ var steps = []step{
 // TestRollingUpgrade upgrades a cluster node by node under load.
 func TestRollingUpgrade(t *testing.T) {
 	if *from == "" {
-		t.Skip("builds older versions: -upgrade.from sample, or released")
+		t.Skip("builds an older version: -upgrade.from released")
 	}
 	checkout, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	present := build(t, checkout, "new")
-	for _, commit := range commits(t, checkout, *from) {
-		t.Run(fmt.Sprintf("%.8s", commit), func(t *testing.T) {
-			// The builds come first, one after the other, so that each finds the packages of the
-			// earlier ones in the cache, and no compiler starves a running cluster.
-			c := &cluster{old: older(t, checkout, commit), new: present, oldKnows: hasLevels(t, checkout, commit)}
+	must(t, err)
+	// The builds come first, so that no compiler starves a running cluster.
+	present, old := build(t, checkout, "new"), older(t, checkout, release.Commit(t, checkout, *from))
+	for _, v := range variants {
+		t.Run(v.name, func(t *testing.T) {
 			t.Parallel()
-			upgrade(t, c)
+			upgrade(t, &cluster{old: old, new: present, variant: v})
 		})
 	}
 }
 
-// TestRollingUpgradeToTLSInLoops starts from 0.13, the last version whose event loops had no TLS.
-func TestRollingUpgradeToTLSInLoops(t *testing.T) {
-	if *from == "" {
-		t.Skip("builds an older version: -upgrade.from sample, or released")
-	}
-	checkout, err := filepath.Abs("../..")
-	must(t, err)
+// form starts a cluster of three old nodes.
+func (c *cluster) form(t *testing.T) {
 	authority, err := trust.NewAuthority("upgrade")
 	must(t, err)
-	upgrade(t, &cluster{old: older(t, checkout, "d7112318"), new: build(t, checkout, "new"), oldKnows: true, authority: authority})
+	var members []codec.Node
+	var addresses []string
+	for id := codec.NodeID(1); id <= 3; id++ {
+		n := newNode(t, id)
+		c.nodes = append(c.nodes, n)
+		members = append(members, codec.Node{ID: id, Address: n.setup.Listen})
+		addresses = append(addresses, n.setup.Listen)
+	}
+	for _, n := range c.nodes {
+		if c.tls {
+			n.useTLSInLoops(t, authority)
+		}
+		if c.join {
+			n.setup.Join = addresses
+		}
+		c.start(t, n, released)
+	}
+	if !c.join {
+		ask(t, c.nodes[0], func(m *member.Client, ctx context.Context) (bool, error) { return true, m.Initialize(ctx, members...) })
+	}
 }
 
 func upgrade(t *testing.T, c *cluster) {
-	var members []codec.Node
-	for id := codec.NodeID(1); id <= 3; id++ {
-		n := newNode(t, id)
-		if c.authority != nil {
-			n.useTLSInLoops(t, c.authority)
-		}
-		n.start(t, c.old)
-		c.nodes, members = append(c.nodes, n), append(members, codec.Node{ID: id, Address: n.setup.Listen})
-	}
-	ask(t, c.nodes[0], func(m *member.Client, ctx context.Context) (bool, error) { return true, m.Initialize(ctx, members...) })
+	c.form(t)
 	ask(t, c.nodes[0], (*member.Client).Leader)
 	c.load = newLoad(t, c.nodes)
 	c.idle = &idleSessions{load: c.load, recorder: c.load.history.Recorder()}
@@ -124,6 +141,10 @@ func upgrade(t *testing.T, c *cluster) {
 	for _, s := range steps {
 		if !t.Run(s.about, func(t *testing.T) { c.take(t, s) }) {
 			t.FailNow()
+		}
+		// Under an old leader a new node joins, and the reverse.
+		if c.join && s.purge {
+			c.joinAndLeave(t, s)
 		}
 	}
 	if !t.Run("a node goes back at level 2, or is refused", c.tryGoingBack) {
@@ -178,7 +199,11 @@ func (c *cluster) start(t *testing.T, n *node, v version) {
 	program := c.new
 	n.setup.EntryTime, n.setup.ProtocolLevel = 0, 0
 	if v == released {
-		program = c.old
+		program, n.setup.ProtocolLevel = c.old, c.oldLevel
+	}
+	if c.join {
+		n.starts++
+		n.setup.MemberData = fmt.Sprint("start-", n.starts)
 	}
 	if v == withTime || v == pinnedWithTime {
 		n.setup.EntryTime = time.Second
@@ -189,19 +214,19 @@ func (c *cluster) start(t *testing.T, n *node, v version) {
 	n.start(t, program)
 }
 
-// tryGoingBack starts the old version on a node after the cluster has raised its level. A version
-// of level 1 must say why it can't run, and leave the data usable.
+// tryGoingBack starts the old version on a node after the cluster has raised its level. If it is
+// pinned to level 1, it must say why it can't run, and leave the data usable.
 func (c *cluster) tryGoingBack(t *testing.T) {
 	const id = 3
 	c.lead(t, 1)
 	n := c.node(id)
 	await(t, "protocol level 2", func() bool { return ask(t, n, (*member.Client).Level) >= 2 })
-	if c.oldKnows {
+	if c.oldLevel == 0 {
 		c.take(t, step{leader: 1, restarts: id, version: released})
 		c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
 		return
 	}
-	c.refuseOld(t, n, pinnedWithTime, "membership version 2")
+	c.refuseOld(t, n, pinnedWithTime, "the cluster needs protocol level 2")
 }
 
 // riseToNewest removes the last ProtocolLevel, after which no node can go back.
@@ -209,11 +234,7 @@ func (c *cluster) riseToNewest(t *testing.T) {
 	n := c.node(3)
 	c.take(t, step{leader: 1, restarts: 3, version: withTime})
 	await(t, "protocol level 6", func() bool { return ask(t, n, (*member.Client).Level) == 6 })
-	want := "membership version 2"
-	if c.oldKnows {
-		want = "the cluster needs protocol level 6"
-	}
-	c.refuseOld(t, n, withTime, want)
+	c.refuseOld(t, n, withTime, "the cluster needs protocol level 6")
 }
 
 // refuseOld starts the old version on a follower of node 1. It must end with a reason, and leave
@@ -221,6 +242,7 @@ func (c *cluster) riseToNewest(t *testing.T) {
 func (c *cluster) refuseOld(t *testing.T, n *node, v version, want string) {
 	c.idle.replace(t, c.node(1))
 	n.stop(t)
+	n.setup.ProtocolLevel, n.setup.EntryTime = c.oldLevel, 0
 	reason := n.refusal(t, c.old)
 	t.Log(reason)
 	if !strings.Contains(reason, want) {
@@ -249,12 +271,43 @@ func (c *cluster) take(t *testing.T, s step) {
 	if got := c.status(t, s.restarts).Snapshot; s.purge && got <= last { // it takes none by itself
 		t.Errorf("its newest snapshot is at %d, want one that it received, after %d", got, last)
 	}
+	if c.join {
+		c.awaitMemberData(t, c.nodes)
+	}
 	c.progress(t)
 	silence := c.load.quiet()
 	t.Logf("%d writes so far, the longest pause was %v", c.load.acknowledged(), silence)
 	if silence > stallMax {
 		t.Errorf("no write was answered for %v, want at most %v", silence, stallMax)
 	}
+}
+
+// awaitMemberData waits until the nodes are the members, and each knows the newest data of all.
+func (c *cluster) awaitMemberData(t *testing.T, nodes []*node) {
+	t.Helper()
+	var want []string
+	for _, n := range nodes {
+		want = append(want, fmt.Sprintf("%d=%s", n.setup.ID, n.setup.MemberData))
+	}
+	for _, n := range nodes {
+		await(t, fmt.Sprint("member data ", want, " on node ", n.setup.ID), func() bool {
+			return ask(t, n, (*member.Client).MemberData) == strings.Join(want, " ")
+		})
+	}
+}
+
+// joinAndLeave lets a further node of a step's version join, and removes it again.
+func (c *cluster) joinAndLeave(t *testing.T, s step) {
+	n := newNode(t, 10+s.restarts)
+	n.setup.Join = c.nodes[0].setup.Join
+	c.start(t, n, s.version)
+	c.awaitMemberData(t, append(slices.Clone(c.nodes), n))
+	await(t, "removal", func() bool {
+		leader := c.status(t, s.leader).Leader
+		return leader != 0 && leader <= 3 && c.node(leader).client.Load().Remove(t.Context(), n.setup.ID) == nil
+	})
+	n.stop(t)
+	c.awaitMemberData(t, c.nodes)
 }
 
 // check checks the state of each node.

@@ -22,10 +22,12 @@ type Setup struct {
 	Backend              wal.Backend
 	Compression          codec.Compression
 	SessionsMax          int
-	EntryTime            time.Duration   // ignored by builds with an older engine
-	EventLoops           int             // likewise
-	ProtocolLevel        uint8           // likewise
-	TLS                  json.RawMessage // the oldest engines lack its type
+	EntryTime            time.Duration
+	EventLoops           int
+	ProtocolLevel        engine.Level
+	TLS                  *engine.TLS
+	Join                 []string
+	MemberData           string
 }
 
 func main() {
@@ -51,15 +53,12 @@ func run(args []string) error {
 	}()
 	cfg := engine.Config{
 		NodeID: s.ID, ClusterID: "upgrade", Dir: s.Dir, Listen: s.Listen, WALBackend: s.Backend, Compression: s.Compression,
-		SessionsMax: s.SessionsMax,
+		SessionsMax: s.SessionsMax, EntryTime: s.EntryTime, EventLoops: s.EventLoops, ProtocolLevel: s.ProtocolLevel,
+		TLS: s.TLS, Join: s.Join, JoinExpect: len(s.Join), MemberData: s.MemberData,
 		// Small, so that files end and snapshots have several pieces. Only the snapshots that a
 		// test asks for purge the log.
 		SegmentBytes: 16 << 10, SnapshotChunkBytes: 1 << 10, Snapshot: engine.SnapshotPolicy{Bytes: -1}, Keep: engine.LogKeep{Entries: -1},
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
-	if err := json.Unmarshal(fmt.Appendf(nil, `{"TLS": %s}`, s.TLS), &cfg); err != nil {
-		return fmt.Errorf("member: %w", err)
-	}
-	useNewest(&cfg, s)
 	return member.Run(ctx, member.Config{Clients: s.Clients, Config: cfg})
 }

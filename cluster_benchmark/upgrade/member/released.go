@@ -1,7 +1,0 @@
-//go:build released
-
-package main
-
-import "github.com/millrace/millrace/engine"
-
-func useNewest(*engine.Config, Setup) {}
