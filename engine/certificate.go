@@ -3,6 +3,8 @@ package engine
 import (
 	"crypto/tls"
 	"errors"
+
+	"github.com/millrace/millrace/engine/internal/optional"
 )
 
 // CheckCertificate returns an error unless the client of a connection to one of the program's
@@ -14,9 +16,7 @@ func (r *Raft) CheckCertificate(s *tls.ConnectionState) error { return r.owner.c
 func (h *Host) CheckCertificate(s *tls.ConnectionState) error { return h.checkCertificate(s) }
 
 func (o *owner) checkCertificate(s *tls.ConnectionState) error {
-	checker, ok := o.transport.(interface {
-		CheckCertificate(*tls.ConnectionState) error
-	})
+	checker, ok := o.transport.(optional.CertificateChecker)
 	if !ok {
 		return errors.New("the node has its own Transport, so it trusts no authority")
 	}

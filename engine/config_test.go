@@ -96,7 +96,7 @@ func TestConfigRefusals(t *testing.T) {
 			"Listen is " + listen + `, want "" when a Transport is given`},
 		{"Compression", func(c *Config) { c.Compression = 3 }, "Compression is Compression(3), want none, s2 or zstd"},
 		{"Compare", func(c *Config) { c.Compare = 3 }, "Compare is Comparison(3), want CompareOff, CompareResults or CompareDigests"},
-		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 6 }, "ProtocolLevel is 6, want 1 to 5, or 0 for the highest"},
+		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 7 }, "ProtocolLevel is 7, want 1 to 6, or 0 for the highest"},
 		{"ElectionTimeoutMin", func(c *Config) { c.ElectionTimeoutMin = -1 }, "ElectionTimeoutMin is -1ns, want a duration above 0"},
 		{"ElectionTimeoutMax", func(c *Config) { c.ElectionTimeoutMax = time.Second },
 			"ElectionTimeoutMax is 1s, want more than ElectionTimeoutMin, 1s"},

@@ -47,6 +47,7 @@ var (
 		featureOf[optional.ConnectionReporter]("writes are forwarded to a leader that is down, which leaves their outcome unknown"),
 		featureOf[optional.AddressChecker]("addresses in a membership are not checked, and a node's missing one is not filled in"),
 		featureOf[optional.Locator]("the addresses of members that have moved are neither stored nor passed on"),
+		featureOf[optional.CertificateChecker]("engine/admin accepts no certificate as a credential"),
 		featureOf[optional.LivenessReporter]("a node counts as alive although its listener has failed"),
 		featureOf[TransportCounter]("the metrics have no counters of the transport"),
 	}}

@@ -88,6 +88,9 @@ func TestGuideResumesAtAFollower(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			result, err := resumeStored(ctx, other, stored)
+			if reused, is := err.(*engine.SerialReusedError); is && paid {
+				result.Data, err = reused.Result, nil
+			}
 			if err != nil || string(result.Data) != "total 10" {
 				t.Errorf("the retry ended with %q, %v, want the total 10", result.Data, err)
 			}

@@ -36,6 +36,7 @@ func signatures(t reflect.Type) map[string]reflect.Type {
 	add(t.MethodByName("AskSnapshots"))
 	add(t.MethodByName("AwaitReclaim"))
 	add(t.MethodByName("CheckAddress"))
+	add(t.MethodByName("CheckCertificate"))
 	add(t.MethodByName("CheckState"))
 	add(t.MethodByName("Close"))
 	add(t.MethodByName("Connected"))

@@ -124,8 +124,8 @@ func TestGuideRepeatsUnderTheSerial(t *testing.T) {
 		// A real retry has the same data. Another ID shows that it is the session that pays only
 		// once.
 		result, err := repeat(t.Context(), s, serial, order("retry", 10))
-		if err != nil || string(result.Data) != "total 10" {
-			t.Errorf("the retry ended with %q, %v, want the total 10", result.Data, err)
+		if reused, is := err.(*engine.SerialReusedError); !is || string(reused.Result) != "total 10" {
+			t.Errorf("the retry ended with %q, %v, want the first command's total 10", result.Data, err)
 		}
 		b.wantInTheEnd(10)
 	})

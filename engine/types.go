@@ -420,6 +420,8 @@ type (
 	//	    addresses in a membership are not checked, and a node's missing one is not filled in
 	//	Where(codec.Node, string) (string, string)
 	//	    the addresses of members that have moved are neither stored nor passed on
+	//	CheckCertificate(*tls.ConnectionState) error
+	//	    engine/admin accepts no certificate as a credential
 	//	Alive() error
 	//	OffersReports()
 	//	    a node counts as alive although its listener has failed

@@ -226,7 +226,7 @@ func (c *cluster) tryGoingBack(t *testing.T) {
 		c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
 		return
 	}
-	c.refuseOld(t, n, pinnedWithTime, "the cluster needs protocol level 2")
+	c.refuseOld(t, n, pinnedWithTime, "protocol level 1, want 2")
 }
 
 // riseToNewest removes the last ProtocolLevel, after which no node can go back.

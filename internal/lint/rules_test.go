@@ -104,7 +104,7 @@ var pureImports = map[string][]string{
 	"engine/...": {"bytes", "cmp", "container/heap", "encoding/binary", "encoding/json", "errors", "fmt", "hash/fnv", "maps", "math",
 		"math/bits", "math/rand/v2", "slices", "sort", "strconv", "strings", "time"},
 	// Its jobs run outside the member's rounds, on a file system that is passed in.
-	"engine/internal/snapshots/...": {"context", "crypto/sha256", "hash", "io", "io/fs", "log/slog", "os", "path/filepath",
+	"engine/internal/snapshots/...": {"bufio", "context", "crypto/sha256", "hash", "io", "io/fs", "log/slog", "os", "path/filepath",
 		"sync/atomic", "golang.org/x/time/rate"},
 }
 

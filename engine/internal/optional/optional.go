@@ -2,6 +2,7 @@ package optional
 
 import (
 	"context"
+	"crypto/tls"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal"
@@ -71,6 +72,11 @@ type (
 	// Locator knows where a member is reached now.
 	Locator interface {
 		Where(n codec.Node, last string) (reached, named string)
+	}
+
+	// CertificateChecker knows the authorities of its cluster.
+	CertificateChecker interface {
+		CheckCertificate(*tls.ConnectionState) error
 	}
 
 	// LivenessReporter knows when peers can't reach it until a restart.

@@ -264,7 +264,10 @@ func TestOwnWriteIsAppliedWithItsAnswer(t *testing.T) {
 // never answers them.
 func TestDroppedProposalsDoNotBlockTheQueue(t *testing.T) {
 	g, _, follower := led(t, 3)
-	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Message.Kind == codec.MessageForward }
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		// An old leader answers no queries either.
+		return p.Message.Kind == codec.MessageForward || p.Message.Kind == codec.MessageForwardQuery
+	}
 	for range 2 {
 		dropped, _ := forwarding1(string(make([]byte, 300<<10)))
 		follower.inbox.Requests = append(follower.inbox.Requests, dropped)

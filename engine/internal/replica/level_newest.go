@@ -37,6 +37,10 @@ func (l *levels) raiseToNewest() {
 	if !r.status.Established || !l.belowNewest() {
 		return
 	}
+	// A node that starts a cluster alone stays open to older members until its first write.
+	if l.isNew() && len(r.core.Membership().Nodes) == 1 {
+		return
+	}
 	if !r.table.AllUnderstand(newestLevel) {
 		r.table.DoubtLevelsBelow(newestLevel)
 		return

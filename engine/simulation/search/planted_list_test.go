@@ -69,6 +69,7 @@ var outOfReach = []bugList{
 		apply_stall_ignored`},
 	{"The bug costs only time, memory or disk space, which it does not measure.", `
 		disk_not_checked idle_to_commit idle_to_own_flush kept_for_slow_peer not_kept_for_member
+		every_winner_waits_longer slow_winner_steps_down
 		transfer_before_backlog transfer_incomplete transfer_stops_proposals window_ignored`},
 	{"It has no other clusters, emptied disks, or groups that leave a host.", `
 		groups_returned_as_rolled_back removed_by_strangers stranger_heard_early`},

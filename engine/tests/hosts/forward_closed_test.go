@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// The leader's group is closed for a moment, and then resumes its leadership. Its host keeps the
-// connections, so nothing else tells a follower that its write has found no group there.
-func TestForwardToAClosedGroupIsSentAgain(t *testing.T) {
+// The leader's group is closed. Its host keeps the connections, so nothing else tells a follower
+// that its write has found no group there.
+func TestForwardToAClosedGroupIsRefused(t *testing.T) {
 	for _, async := range []bool{false, true} {
 		testbed.RunVirtually(t, fmt.Sprint("async=", async), func(t *testing.T) {
 			h := testbed.StartHostsWith(t, func(cfg *engine.Config) { cfg.NoTransferOnClose = true }, 1, 2)
@@ -31,14 +31,10 @@ func TestForwardToAClosedGroupIsSentAgain(t *testing.T) {
 			} else if err := follower.SubmitAsync(h.Context(), p, func(_ engine.Result, err error) { ended <- err }); err != nil {
 				t.Fatal(err)
 			}
-			select {
-			case err := <-ended:
-				t.Fatalf("the write has ended without a leader: %v", err)
-			case <-time.After(200 * time.Millisecond):
-			}
-			h.OpenGroup(0, 1)
-			if err := <-ended; err != nil {
-				t.Fatal(err)
+			// The others may elect a leader before the follower gives up.
+			began := time.Now()
+			if err := <-ended; engine.FateOf(err) == engine.FateUnknown || time.Since(began) > 3*time.Second {
+				t.Errorf("after %v: %v; want a known outcome soon", time.Since(began), err)
 			}
 		})
 	}

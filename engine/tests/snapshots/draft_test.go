@@ -43,15 +43,12 @@ func (s haltingSource) WriteTo(w io.Writer) (int64, error) {
 }
 
 // withHaltingLeader starts node 1 with 100 KB of state and a purged log. Learners that are added
-// get a snapshot whose writing halts. Node 4 has protocol level 2.
+// get a snapshot whose writing halts.
 func withHaltingLeader(t *testing.T) (*testbed.Cluster, chan error) {
 	goOn := make(chan error)
 	o, _ := testbed.OnDisks(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)
 		cfg.SnapshotChunkBytes, cfg.SnapshotsSentMax = 4<<10, 3
-		if cfg.NodeID == 4 {
-			cfg.ProtocolLevel = 2
-		}
 	}})
 	machine := o.Machine
 	o.Machine = func(id codec.NodeID) (engine.StateMachine, *testbed.Register) {
@@ -82,10 +79,7 @@ func testSnapshotIsSentWhileItIsWritten(t *testing.T) {
 	}
 	awaitDraft(t, c, 2)
 	awaitDraft(t, c, 3)
-	testbed.Until(t, "three peers to need it", func() bool { return len(c.Nodes[1].Metrics().Snapshots.Sending) == 3 })
-	if m := c.Nodes[4].Metrics().Snapshots.Receiving; m.Peer != 0 {
-		t.Fatalf("a node of level 2 receives %+v", m)
-	}
+	awaitDraft(t, c, 4)
 	c.Close(3)
 	c.Open(3)
 	awaitDraft(t, c, 3)

@@ -158,6 +158,7 @@ func TestLastFullSnapshotStandsForTheEstimate(t *testing.T) {
 			if installed := c.rejoin(3); installed != want {
 				t.Errorf("%d snapshots were installed, want %d", installed, want)
 			}
+			c.write(1, 1) // the leader learns how far node 3 is
 		}
 	})
 }
