@@ -32,20 +32,25 @@ func TestReleasedFiles(t *testing.T) {
 	for _, name := range archives {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			t.Parallel()
-			packed, err := os.Open(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer packed.Close()
-			zipped, err := gzip.NewReader(packed)
-			if err != nil {
-				t.Fatal(err)
-			}
-			dir := unpack(t, zipped)
+			dir := unpackFile(t, name)
 			openFiles(t, dir)
 			importExport(t, dir)
 		})
 	}
+}
+
+// unpackFile extracts a compressed archive into a temporary directory.
+func unpackFile(t *testing.T, name string) string {
+	packed, err := os.Open(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer packed.Close()
+	zipped, err := gzip.NewReader(packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return unpack(t, zipped)
 }
 
 // journal is a state machine that stores lines and answers each with its number.
@@ -91,12 +96,13 @@ func (j *journal) Restore(r io.Reader) error {
 // directory, once that is open.
 type lateTransport struct {
 	engine.Transport
-	net *netio.Network
-	id  codec.NodeID
+	net     *netio.Network
+	id      codec.NodeID
+	cluster string
 }
 
 func (l *lateTransport) Start(link codec.Link) error {
-	l.Transport = l.net.Transport(l.id, releasedCluster, link.Incarnation)
+	l.Transport = l.net.Transport(l.id, l.cluster, link.Incarnation)
 	return l.Transport.Start(link)
 }
 
@@ -141,7 +147,7 @@ func newNodes(t *testing.T, dir string) *nodes {
 
 func (n *nodes) config(id codec.NodeID) engine.Config {
 	cfg := engine.Config{
-		NodeID: id, ClusterID: releasedCluster, Dir: filepath.Join(n.dir, fmt.Sprint(id)), Transport: &lateTransport{net: n.net, id: id},
+		NodeID: id, ClusterID: releasedCluster, Dir: filepath.Join(n.dir, fmt.Sprint(id)), Transport: &lateTransport{net: n.net, id: id, cluster: releasedCluster},
 		ElectionTimeoutMin: 10 * time.Minute, ElectionTimeoutMax: 20 * time.Minute, DiskStallTimeout: -1,
 		SegmentBytes: 8 << 10, Snapshot: engine.SnapshotPolicy{Bytes: -1}, Keep: engine.LogKeep{Entries: 20},
 		Witness: id == 4,
