@@ -174,8 +174,8 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	-           unused
 //	position    number of entries whose outcomes were in earlier parts of the reply
 //	origin      hash of the cluster's first membership, 0 if unknown
-//	member      1 if the node was opened as an ordinary member, 2 as a witness, 0 from version 0.1
-//	applying    0 if the state machine keeps up (always before 0.3), 1 if it is behind, 2 if it is stuck
+//	member      1 if the node was opened as an ordinary member, 2 as a witness
+//	applying    0 if the state machine keeps up, 1 if it is behind, 2 if it is stuck
 //
 // Replies echo Stream and Stamp, so that late ones can be recognized. The reply to a granted vote
 // repeats the candidate's vote, so that it can't be mistaken for the reply to another election.

@@ -96,7 +96,8 @@ func TestConfigRefusals(t *testing.T) {
 			"Listen is " + listen + `, want "" when a Transport is given`},
 		{"Compression", func(c *Config) { c.Compression = 3 }, "Compression is Compression(3), want none, s2 or zstd"},
 		{"Compare", func(c *Config) { c.Compare = 3 }, "Compare is Comparison(3), want CompareOff, CompareResults or CompareDigests"},
-		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 7 }, "ProtocolLevel is 7, want 1 to 6, or 0 for the highest"},
+		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 7 }, "ProtocolLevel is 7, want 5 to 6, or 0 for the highest"},
+		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 4 }, "ProtocolLevel is 4, want 5 to 6, or 0 for the highest"},
 		{"ElectionTimeoutMin", func(c *Config) { c.ElectionTimeoutMin = -1 }, "ElectionTimeoutMin is -1ns, want a duration above 0"},
 		{"ElectionTimeoutMax", func(c *Config) { c.ElectionTimeoutMax = time.Second },
 			"ElectionTimeoutMax is 1s, want more than ElectionTimeoutMin, 1s"},
@@ -204,13 +205,12 @@ func mustBeUntouched(t *testing.T, by string) {
 // a log is created, and a given log is closed.
 func TestListenIsLookedAtFirst(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for listen, want := range map[string]error{
-		"127.0.0.1": netio.ErrConfig, "127.0.0.1:99999": netio.ErrConfig, strings.Repeat("x", 1<<20): netio.ErrConfig,
-		"0.0.0.0:0": netio.ErrInsecure, ":0": netio.ErrInsecure,
+	for listen, insecure := range map[string]bool{
+		"127.0.0.1": false, "127.0.0.1:99999": false, strings.Repeat("x", 1<<20): false, "0.0.0.0:0": true, ":0": true,
 	} {
 		_, err := Open(Config{NodeID: 1, ClusterID: "c", Dir: "data", SnapshotDir: "snapshots", Listen: listen}, idle{})
-		if !errors.Is(err, want) || len(err.Error()) > 1100 {
-			t.Errorf("Listen %.20q: %.2000v, want %v", listen, err, want)
+		if errors.Is(err, netio.ErrInsecure) != insecure || errors.As(err, new(*ConfigError)) == insecure || len(err.Error()) > 1100 {
+			t.Errorf("Listen %.20q: %.2000v", listen, err)
 		}
 		mustBeUntouched(t, "Listen")
 	}
@@ -224,7 +224,7 @@ func TestListenIsLookedAtFirst(t *testing.T) {
 		}
 	}
 	log := &closingLog{Log: MemoryLog()}
-	if _, err := Open(Config{NodeID: 1, ClusterID: "c", Log: log, Listen: "nowhere"}, idle{}); !errors.Is(err, netio.ErrConfig) || !log.closed {
+	if _, err := Open(Config{NodeID: 1, ClusterID: "c", Log: log, Listen: "nowhere"}, idle{}); !errors.As(err, new(*ConfigError)) || !log.closed {
 		t.Errorf("%v, and the log was closed: %t", err, log.closed)
 	}
 }
@@ -261,7 +261,7 @@ func TestConsensusConfig(t *testing.T) {
 	}
 	want := consensus.Config{
 		Node: 7, Group: theGroup, ElectionTimeoutMin: time.Second, ElectionTimeoutMax: 2 * time.Second, HeartbeatInterval: 50 * time.Millisecond,
-		WindowBytesMax: 16 << 20, WindowFramesMax: 1024, DiskStallTimeout: 5 * time.Second, RestoreLeader: true, Seed: 3,
+		WindowBytesMax: 16 << 20, WindowFramesMax: 1024, WindowInBytes: true, DiskStallTimeout: 5 * time.Second, RestoreLeader: true, Seed: 3,
 	}
 	got := cfg.consensus(theGroup)
 	if again := cfg.consensus(theGroup); got.Life == again.Life {

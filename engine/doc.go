@@ -44,7 +44,7 @@
 //   - docs/operations.md explains how to operate a cluster with the command engine/millrace.
 //   - docs/backup.md covers backups and restores, and docs/logs.md alerts and log lines.
 //   - docs/groups.md shows how to run several groups on a [Host].
-//   - docs/compatibility.md covers upgrades, and clusters with older versions.
+//   - docs/compatibility.md covers upgrades.
 //   - docs/design.md explains how the protocol differs from the Raft paper.
 //
 // Most functions have an example among the tests, such as ExampleRaft_ProposeOnce in

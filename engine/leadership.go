@@ -101,9 +101,9 @@ func (t Trigger) Heartbeat() error {
 }
 
 // AllowReversion allows the leader, once, to resume replication to a peer whose log lost
-// acknowledged entries. A peer is normally told about the loss, and then catches up; see
-// docs/compatibility.md for the versions that need this call. Without it such a peer receives
-// nothing more, and its metrics show Lost.
+// acknowledged entries. A peer is normally told about the loss, and then catches up. A peer that
+// has lost entries for another reason receives nothing more without this call, and its metrics show
+// Lost.
 //
 // Entries that were committed with its copies may be lost. Errors: [NotLeaderError]; one that
 // wraps [ErrNotMember] or [ErrStopped].
@@ -269,9 +269,8 @@ func (r *Raft) followLeader(
 // lacksData reports whether a leader is expected to publish its Data soon. A node can't know the
 // setting of another, so it assumes that all members have MemberData if it has.
 func (r *Raft) lacksData(leader Node) bool {
-	heldBack := r.cfg.ProtocolLevel != 0 && r.cfg.ProtocolLevel < codec.Level3
 	switch {
-	case leader.ID == 0 || r.cfg.MemberData == "" || heldBack:
+	case leader.ID == 0 || r.cfg.MemberData == "":
 		return false
 	case leader.ID == r.cfg.NodeID:
 		return leader.Data != r.cfg.MemberData

@@ -5,17 +5,15 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// Level is a protocol level: a set of messages and log formats. docs/compatibility.md lists the
-// level of each version.
+// Level is a protocol level: a set of messages and log formats. docs/compatibility.md says what
+// each level changes.
 //
 // Nodes at different levels interoperate, and use newer messages only if both ends understand them.
 // A cluster also has a level, which all of its members must support. The leader raises it to 6
 // once every member has announced that; [Config].ProtocolLevel prevents it. Until then the level
-// rises only as far as [Config].EntryTime or MemberData requires. For those two, the leader doesn't
-// wait for a learner, or a voter of a new cluster, that has never connected.
-//
-// [Recover] keeps level 6. Otherwise a new cluster from Recover, or from [Import] of a state with a
-// time, begins with the old one's level, but at most 2.
+// rises only to 3, for [Config].MemberData. For that, the leader doesn't wait for a learner, or a
+// voter of a new cluster, that has never connected.
+// [Recover] keeps level 6.
 //
 // A new version in the handshake would cut off older nodes, so nodes announce their level instead.
 // They do so after every broken connection, since a peer may have restarted as another version.

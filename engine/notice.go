@@ -159,15 +159,8 @@ func (l *loop) reportLevel(n event.Notice) {
 	case event.LevelRaisedToNewest:
 		log.Info("raised the cluster's protocol level to 6, which all members support; older versions are now rejected",
 			"entry", n.Membership)
-	case event.LevelRaised:
-		// This notice and the next are only about entry time. Member data has its own pair below.
-		log.Info("raised the cluster's protocol level to enable entry time; older versions are now rejected",
-			"entry", n.Membership)
-	case event.LevelAwaited:
-		log.Warn("entry time is off until all members support the required protocol level: upgrade, start or remove the others",
-			"error", n.Err)
 	case event.LevelRaisedForData:
-		log.Info("raised the cluster's protocol level to publish Config.MemberData; versions before 0.6 are now rejected",
+		log.Info("raised the cluster's protocol level to publish Config.MemberData",
 			"entry", n.Membership)
 	case event.MemberDataAwaited:
 		log.Warn("Config.MemberData is not published until all members support the required protocol level: upgrade, start or remove the others",
@@ -226,6 +219,9 @@ func (l *loop) reportPeer(n event.Notice) {
 		l.emit(PeerRefused{n.Peer, n.Err})
 		log.Error("peer has a lower protocol level than the cluster, and receives nothing: upgrade it",
 			"peer", n.Peer, "error", n.Err)
+	case event.PeerPinned:
+		log.Warn("peer is restricted to a protocol level that this version refuses: remove its Config.ProtocolLevel, or set it to 5, before you upgrade it",
+			"peer", n.Peer, "error", fmt.Errorf("it has level %d", n.Level))
 	case event.PeerUnreadable:
 		l.logs.warnRarely(log, n.What, n.Peer, n.Err)
 	default:

@@ -171,7 +171,7 @@ func TestOptionalMethodsNearlyMissed(t *testing.T) {
 		{logPart, offersDamage{}, ""},
 		{transportPart, offersLiveness{}, ""},
 		{transportPart, struct{ *netio.TCP }{}, "there is no OffersReports(), so a node counts as alive"},
-		{transportPart, embedsTransport{&netio.TCP{}}, "it hides Connected, CheckAddress, Where, Alive, Stats of the *netio.TCP that it wraps"},
+		{transportPart, embedsTransport{&netio.TCP{}}, "it hides Connected, CheckAddress, Where, CheckCertificate, Alive, Stats of the *netio.TCP that it wraps"},
 		{logPart, embedsLog{MemoryLog()}, "it hides Groups, GroupsRemoved, HasGroup"},
 		{logPart, &embedsLog{embedsLog{storage.FileLog{}}}, "AskSnapshots, FreeSpares, OnFullDisk"},
 		{logPart, holdsFiles{}, "the *wal.Log that it wraps"},

@@ -46,10 +46,6 @@ type addresses struct {
 	noting  sync.Mutex
 	outage  outage
 	unnamed atomic.Bool // SetPeers doesn't name it; see learned.go
-	// confirms is set while the peer is known to send receipts; see silence.go.
-	confirms atomic.Bool
-	// heartbeat says whether a peer that sends no receipts owes a reply; see silence_older.go.
-	heartbeat atomic.Int32
 }
 
 // each calls try with the addresses of a peer until it returns false.

@@ -382,10 +382,20 @@ func write(t testing.TB, c net.Conn, b []byte) {
 func wantEnd(t testing.TB, c net.Conn) {
 	t.Helper()
 	renewDeadline(c)
-	n, err := c.Read(make([]byte, 1))
+	n, err := readPastReceipts(c)
 	var timeout net.Error
 	if n != 0 || err == nil || (asTimeout(err, &timeout) && timeout.Timeout()) {
 		t.Fatalf("read %d bytes, error %v, want the end of the connection", n, err)
+	}
+}
+
+// readPastReceipts reads until it gets an error, or a byte that is no receipt.
+func readPastReceipts(c net.Conn) (int, error) {
+	var b [1]byte
+	for {
+		if n, err := c.Read(b[:]); n == 0 || b[0] != receipt {
+			return n, err
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -363,7 +364,11 @@ func TestSendersShareAConnection(t *testing.T) {
 	address := fakePeer(t, accepts(2), func(c net.Conn) {
 		p := &parser{from: 2, stream: codec.LaneAppend, limit: messageBytesLimit}
 		buf := make([]byte, 9000)
-		_, _ = io.ReadFull(c, buf[:codec.MessageHeaderSize]) // the probe, which the other streams send too
+		probe := buf[:codec.MessageHeaderSize]
+		if _, _ = io.ReadFull(c, probe); !bytes.Equal(probe, encodeProbe(codec.LaneAppend)) {
+			_, _ = io.Copy(io.Discard, c) // another stream
+			return
+		}
 		for n, err := c.Read(buf); err == nil; n, err = c.Read(buf) {
 			if err := p.feed(buf[:n], got.link().Deliver); err != nil {
 				got.change(func() { wrong = err.Error() })

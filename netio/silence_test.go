@@ -218,69 +218,15 @@ func TestAbandonedConnectionIsClosed(t *testing.T) {
 	})
 }
 
-// TestOnlyProbingPeersGetReceipts uses sockets, and so also event loops.
-func TestOnlyProbingPeersGetReceipts(t *testing.T) {
+// TestProbeGetsAReceipt uses sockets, and so also event loops.
+func TestProbeGetsAReceipt(t *testing.T) {
 	b := start(t, testConfig(2), newSink())
-	older, _ := rawPeer(t, b.Addr(), helloFrom(1, 2, codec.LaneControl))
-	write(t, older, append(wire(heartbeat(2, 1)), "no message"...))
-	wantEnd(t, older)
-
-	newer, _ := rawPeer(t, b.Addr(), helloFrom(1, 2, codec.LaneControl))
-	write(t, newer, encodeProbe(codec.LaneControl))
+	c, _ := rawPeer(t, b.Addr(), helloFrom(1, 2, codec.LaneControl))
+	write(t, c, encodeProbe(codec.LaneControl))
 	got := make([]byte, 1)
-	if _, err := io.ReadFull(newer, got); err != nil || got[0] != receipt {
+	if _, err := io.ReadFull(c, got); err != nil || got[0] != receipt {
 		t.Fatalf("read %q, error %v, want a receipt", got, err)
 	}
-}
-
-func TestOlderPeerIsWatchedByItsHeartbeatReplies(t *testing.T) {
-	parallelOnPipes(t)
-	if secured {
-		t.Skip("the older peer of this test has no TLS")
-	}
-	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(testsBegan))
-		l := newPipeListener()
-		a := start(t, pipeConfig(1, l, func(context.Context, string) (net.Conn, error) {
-			near, far := net.Pipe()
-			go func() {
-				if h, err := readHandshake(far); err == nil {
-					_, _ = far.Write(codec.AppendHandshake(nil, accepts(2)(h)))
-					readAll(far)
-				}
-			}()
-			return near, nil
-		}), newSink())
-		connect(t, a, 2, "127.0.0.1:2")
-		near, far := net.Pipe()
-		l.conns <- far
-		replies, _ := rawPeerOn(t, near, helloFrom(2, 1, codec.LaneControl))
-		reply := codec.Packet{Message: codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK}}
-		for _, minute := range []struct {
-			name          string
-			leads, answer bool
-			replaced      int
-		}{
-			{"idle", false, false, 0},
-			{"answered", true, true, 0},
-			{"ignored", true, false, streams},
-			{"answered again", true, true, streams},
-			{"ignored again", true, false, 2 * streams},
-		} {
-			for range 60 {
-				if minute.leads {
-					a.Send(codec.LaneControl, []codec.Packet{heartbeat(2, 1)})
-				}
-				if minute.answer {
-					write(t, replies, wire(reply))
-				}
-				time.Sleep(time.Second)
-			}
-			if got := int(a.Stats().Reconnected); got != minute.replaced {
-				t.Fatalf("%s: %d connections replaced, want %d", minute.name, got, minute.replaced)
-			}
-		}
-	})
 }
 
 // stubborn is a listener whose Close does nothing but wait for release.

@@ -29,7 +29,7 @@ func isOpen(t testing.TB, c net.Conn) bool {
 	if err := c.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
-	_, err := c.Read(make([]byte, 1))
+	_, err := readPastReceipts(c)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 

@@ -2,7 +2,6 @@ package pipeline
 
 import (
 	"context"
-	"errors"
 	"math"
 	"sync/atomic"
 	"time"
@@ -259,9 +258,6 @@ func (in *Intake) withdraw(t *Ticket, err error) {
 		in.refused.Full += uint64(t.entries.count)
 	} else {
 		in.refused.Abandoned += uint64(t.entries.count)
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.As(err, new(*OverloadError)) {
-		in.missed.Add(1)
 	}
 	in.noteDeparture(t)
 	in.refuse(t, err)

@@ -97,8 +97,8 @@ func TestCallThatLeavesTheQueueIsNotAppended(t *testing.T) {
 		if got := answerAll(t, in.Take(nil)); got != "c" || <-stays != nil {
 			t.Errorf("appended %q, want only the call that stayed", got)
 		}
-		if r, l := in.Refused(), in.Line(); r.Full+r.Abandoned != 2 || in.Missed() != 2 || l.Admitted != 1 || l.Waited != time.Second {
-			t.Errorf("counted %+v, %+v and %d misses", r, l, in.Missed())
+		if r, l := in.Refused(), in.Line(); r.Full+r.Abandoned != 2 || l.Admitted != 1 || l.Waited != time.Second {
+			t.Errorf("counted %+v and %+v", r, l)
 		}
 	})
 }
@@ -329,20 +329,6 @@ func TestEndLeavesNothingCovered(t *testing.T) {
 	}
 	if callback(); in.Bytes() != 0 {
 		t.Errorf("%d bytes are left after the callback", in.Bytes())
-	}
-}
-
-func TestDeprecatedCallsStillTakeWaitingProposals(t *testing.T) {
-	in := newTestIntake(t, IntakeConfig{})
-	in.Allow(Allowance{Room: 1})
-	proposeEach(t, in, "abc")
-	first := answerAll(t, in.Take(nil))
-	if line, deferred := in.Waiting(); line || !deferred {
-		t.Errorf("Waiting returned %v and %v, want only deferred proposals", line, deferred)
-	}
-	rest := answerAll(t, in.TakeDeferred(nil, 1<<20, true))
-	if totals := in.Totals(); first != "a" || rest != "bc" || totals.Deferred != 2 || totals.Taken != totals.Admitted {
-		t.Errorf("took %q and %q, and counted %+v", first, rest, totals)
 	}
 }
 

@@ -65,8 +65,8 @@ func (r *route) begin(ctx context.Context, s setting.Scenario) error {
 	})
 }
 
-// ask sends a node a question about this group. The ID of group 1 is omitted, for compatibility
-// with nodes that support only one group.
+// ask sends a node a question about this group. The ID of group 1 is omitted, since the nodes of
+// other libraries have only one.
 func (r *route) ask(ctx context.Context, p *peer, q question) ([]byte, error) {
 	if r.group > 1 {
 		q.Group = r.group

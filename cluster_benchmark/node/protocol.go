@@ -79,7 +79,7 @@ type counted struct {
 	Leads   bool // whether the node leads group 1
 	target.Counters
 	Stages map[string]string // encoded histograms of the time since the previous request
-	// Other libraries and older versions send neither of these.
+	// Other libraries send neither of these.
 	Busy    *target.BusyTime `json:",omitempty"`
 	Answers *own.Answers     `json:",omitempty"` // since the previous request
 }

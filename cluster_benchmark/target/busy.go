@@ -23,12 +23,10 @@ type Watched interface {
 
 // BusyTime says for how long the parts of a node have been busy since its start.
 type BusyTime struct {
-	Started time.Time       // tells a restarted node from its predecessor
-	Elapsed time.Duration   // by the node's own clock, so that a late reply distorts no share
-	Log     time.Duration   // with a write that was not durable yet
-	Apply   []time.Duration // for each group
-
-	// Older versions send none of the following.
+	Started     time.Time       // tells a restarted node from its predecessor
+	Elapsed     time.Duration   // by the node's own clock, so that a late reply distorts no share
+	Log         time.Duration   // with a write that was not durable yet
+	Apply       []time.Duration // for each group
 	Groups      []GroupTime
 	FastestSync time.Duration // the log's shortest busy period
 	Counters    Counters      // of which those of the log and the network count

@@ -19,8 +19,8 @@
 //
 // Nodes of either version lead, and each version sends a snapshot to the other. The session table
 // is full throughout, and each leader evicts sessions. While node 3 is new, it alone has
-// ProtocolLevel 5. After the last step the cluster rises to protocol level 2, and without that
-// setting to 6. The old version is started once more at each level.
+// ProtocolLevel 5. After the last step it goes back once more. Without that setting the cluster
+// then rises to level 6.
 //
 // # What is checked
 //

@@ -58,7 +58,7 @@ type version int
 const (
 	released version = iota
 	newest           // with default settings, which raise the cluster to level 6 once all nodes have them
-	withTime         // the newest, with Config.EntryTime, which needs level 2
+	withTime         // the newest, with Config.EntryTime
 	pinned           // the newest, with ProtocolLevel 5, which keeps the way back open
 	pinnedWithTime
 )
@@ -147,7 +147,7 @@ func upgrade(t *testing.T, c *cluster) {
 			c.joinAndLeave(t, s)
 		}
 	}
-	if !t.Run("a node goes back at level 2, or is refused", c.tryGoingBack) {
+	if !t.Run("a node goes back with times in its log", c.tryGoingBack) {
 		t.FailNow()
 	}
 	if !t.Run("the level rises to 6 by itself, and the old version is refused", c.riseToNewest) {
@@ -214,19 +214,11 @@ func (c *cluster) start(t *testing.T, n *node, v version) {
 	n.start(t, program)
 }
 
-// tryGoingBack starts the old version on a node after the cluster has raised its level. If it is
-// pinned to level 1, it must say why it can't run, and leave the data usable.
+// tryGoingBack starts the old version on a node whose log has times from the new one.
 func (c *cluster) tryGoingBack(t *testing.T) {
 	const id = 3
-	c.lead(t, 1)
-	n := c.node(id)
-	await(t, "protocol level 2", func() bool { return ask(t, n, (*member.Client).Level) >= 2 })
-	if c.oldLevel == 0 {
-		c.take(t, step{leader: 1, restarts: id, version: released})
-		c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
-		return
-	}
-	c.refuseOld(t, n, pinnedWithTime, "protocol level 1, want 2")
+	c.take(t, step{leader: 1, restarts: id, version: released})
+	c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
 }
 
 // riseToNewest removes the last ProtocolLevel, after which no node can go back.
@@ -234,7 +226,7 @@ func (c *cluster) riseToNewest(t *testing.T) {
 	n := c.node(3)
 	c.take(t, step{leader: 1, restarts: 3, version: withTime})
 	await(t, "protocol level 6", func() bool { return ask(t, n, (*member.Client).Level) == 6 })
-	c.refuseOld(t, n, withTime, "the cluster needs protocol level 6")
+	c.refuseOld(t, n, withTime, "protocol level 6")
 }
 
 // refuseOld starts the old version on a follower of node 1. It must end with a reason, and leave

@@ -13,20 +13,19 @@ import "github.com/millrace/millrace/codec"
 //   - its answers tell the leader, which can transfer to a current node;
 //   - a leader whose state machine has stalled transfers its leadership to such a node.
 //
-// Votes do not depend on this, because the longest log may be on a node that is still loading, and
-// versions before 0.3 don't report it. If every node is behind, the election takes a little longer.
+// Votes do not depend on this, because the longest log may be on a node that is still loading. If
+// every node is behind, the election takes a little longer.
 //
 // A follower whose state machine is slower than the writes can't purge its log. It may ask for a
-// snapshot to skip the entries, in the same way as a node that has lost its own, so leaders of
-// every version send one. Meanwhile it acknowledges entries as before, since a quorum may need it.
+// snapshot to skip the entries, in the same way as a node that has lost its own. Meanwhile it
+// acknowledges entries as before, since a quorum may need it.
 
 // ApplyState says how well a node's state machine keeps up with the committed entries.
 type ApplyState uint8
 
 // The states, best first.
 const (
-	// ApplyCurrent: it applies committed entries in less time than an election takes. Versions
-	// before 0.3 always report this.
+	// ApplyCurrent: it applies committed entries in less time than an election takes.
 	ApplyCurrent ApplyState = iota
 	// ApplyBehind: it takes longer than an election.
 	ApplyBehind

@@ -352,6 +352,7 @@ func fuzzSteps(t *testing.T, c *Core, s *script) {
 		}
 		commit, snapshot := out.Commit, c.snapshot
 		c.Step(now, &in, &out)
+		keepLease(c)
 		if out.Fatal != nil {
 			return
 		}

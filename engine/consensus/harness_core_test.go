@@ -76,6 +76,7 @@ func openOf(t *testing.T, node codec.NodeID, mode codec.VoteMode, vote codec.Vot
 
 func (l *testCore) step(in Input) *Output {
 	l.c.Step(l.now, &in, &l.out)
+	keepLease(l.c)
 	return &l.out
 }
 
@@ -184,5 +185,13 @@ func want[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Fatalf("%s: %v, want %v", what, got, want)
+	}
+}
+
+// keepLease makes all peers of a leader keep its lease from the start, as package peers would agree
+// with them.
+func keepLease(c *Core) {
+	for i := range c.lead.peers {
+		c.lead.peers[i].keepsLease = true
 	}
 }

@@ -14,6 +14,7 @@ func (c *testCluster) stepWith(n *testNode, in *Input, entries []testEntry) {
 	c.check.before(n)
 	was := n.core.Status()
 	n.core.Step(n.clock(c.now), in, &n.out)
+	keepLease(n.core)
 	out := &n.out
 	if out.Fatal != nil {
 		c.note("%d: stops: %v", n.id, out.Fatal)

@@ -17,7 +17,7 @@ import "time"
 //
 // and during it every election quorum contains a voter that refuses other candidates. This requires
 // that every member has at least this node's ElectionTimeoutMin, that none forgets its leader (a
-// node with LeaseReads refuses to; with [Config.LeaseKeepers], only members that have promised both
+// node with LeaseReads refuses to; only members that have promised both
 // count), that clocks advance while a machine sleeps, and that the instant of a step is never
 // before the arrival of its input. Two clocks whose rates are off by a fraction e in opposite
 // directions differ by d = 1 - (1-e)/(1+e), just below 2e.
@@ -57,8 +57,7 @@ func (c *Core) keepersHeard() Instant {
 		p := &l.peers[i]
 		l.answered[i] = 0
 		// A peer's promise covers only the messages that were sent after it.
-		promised := p.keepsLease && p.answered > p.keepsSince
-		if !c.cfg.LeaseKeepers || promised {
+		if p.keepsLease && p.answered > p.keepsSince {
 			l.answered[i] = p.answered
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/inflight"
 )
 
 // leading returns a leader of three whose peers stream and have every entry.
@@ -74,7 +73,7 @@ func TestWindow(t *testing.T) {
 
 func TestOnlyCommittedFramesExceedTheWindow(t *testing.T) {
 	l := leading(t, func(cfg *Config) { cfg.WindowFramesMax = 3 })
-	inflight.FitWindow(l.c, l.c.cfg.WindowBytesMax)
+	l.c.cfg.WindowInBytes = true
 	var sent []Send
 	for range 10 {
 		sent = append(sent, to(l.propose(5, 500).Now, 2, codec.MessageAppend)...)

@@ -159,14 +159,6 @@ func (c *Core) QuorumAnswered() Instant {
 	return max(c.lead.since, min(c.now, c.quorumHeard()))
 }
 
-// LeadsSince returns when this leadership began, 0 in other roles.
-func (c *Core) LeadsSince() Instant {
-	if c.role != Leader {
-		return 0
-	}
-	return c.lead.since
-}
-
 // Vote returns the newest vote, without the rest of [Core.Status].
 func (c *Core) Vote() codec.Vote { return c.vote }
 

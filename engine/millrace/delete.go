@@ -121,7 +121,7 @@ func (d *deletion) findHosts(ctx context.Context, cmd *cobra.Command) error {
 		case errors.As(failed, new(*admin.Failure)):
 			return fmt.Errorf("%s: %w", address, failed)
 		case failed != nil && running[address]:
-			return fmt.Errorf("%s can't delete groups, perhaps because it runs an older version: %w", address, failed)
+			return fmt.Errorf("%s does not delete the group: %w", address, failed)
 		case failed != nil:
 			warnf(cmd.ErrOrStderr(), "%s does not answer (%v); if it has group %d, repeat the command when it is back", address, failed, group)
 		case len(all) > 0 && h.Cluster != all[0].best.Cluster: // it has taken over a member's address

@@ -208,8 +208,8 @@ func TestDeleteGroupReportsSnapshotsThatAreLeft(t *testing.T) {
 	}
 }
 
-// TestDeleteGroupOnAnOlderHost: the command stops before it has changed anything.
-func TestDeleteGroupOnAnOlderHost(t *testing.T) {
+// TestDeleteGroupBehindAReadOnlyProxy: the command stops before it has changed anything.
+func TestDeleteGroupBehindAReadOnlyProxy(t *testing.T) {
 	t.Parallel()
 	node := fake(t, "", func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
@@ -218,7 +218,7 @@ func TestDeleteGroupOnAnOlderHost(t *testing.T) {
 		}
 		fmt.Fprintln(w, `{"cluster": "a", "group": 2, "node": 1, "role": "leader", "members": [{"id": 1}]}`)
 	})
-	if _, says := millrace(t, exitFailed, "delete-group", "--group", "2", "--accept-loss", "--at", node); !strings.Contains(says, "older version") {
+	if _, says := millrace(t, exitFailed, "delete-group", "--group", "2", "--accept-loss", "--at", node); !strings.Contains(says, "does not delete") {
 		t.Errorf("it says %q", says)
 	}
 }

@@ -41,7 +41,8 @@ func (k *checker) leaves(n *node, p *codec.Packet) {
 		return
 	}
 	// These don't state who leads.
-	forwards := m.Kind == codec.MessageForward || m.Kind == codec.MessageForwardReply || m.Kind.Level() == codec.Level4
+	forwards := m.Kind == codec.MessageForward || m.Kind == codec.MessageForwardReply ||
+		m.Kind == codec.MessageForwardBatch || m.Kind == codec.MessageForwardBatchReply
 	if m.Mode != k.s.shape.mode && !forwards && (m.Mode != 0 || !k.seen[n.id].blank) {
 		k.s.violate("node %d sends %v in vote mode %v", n.id, m.Kind, m.Mode)
 	}

@@ -19,8 +19,7 @@ import (
 
 // drafts is a node's part in that.
 type drafts struct {
-	asked     map[codec.NodeID]freshAsk // in this life
-	hadLevel3 bool                      // in any life
+	asked map[codec.NodeID]freshAsk // in this life
 }
 
 // freshAsk is a request of the core for a snapshot up to atLeast, and the index that replaces it.
@@ -66,18 +65,10 @@ func (k *snapshotFiles) failsDraft() bool {
 	return sent && state.Failed == 0 && !s.healing && s.faults.on[ClassNoSpace] && k.n.rng.IntN(4) == 0
 }
 
-// Chunk implements [replica.Snapshots]. A node below level 3 can't read the chunks of a draft. It
-// may only get some that were meant for an earlier life.
+// Chunk implements [replica.Snapshots].
 func (k *snapshotFiles) Chunk(p *codec.Packet) {
-	n := k.n
-	switch payload := p.Data.Payload(); {
-	case len(payload) == 0 || payload[0] != codec.SnapshotChunkVersion2:
-	case n.level >= codec.Level3:
-		n.s.counts[CountDrafted]++
-	case k.drafts.hadLevel3:
-		return
-	default:
-		n.s.violate("node %d has never had level 3, and gets a draft from node %d", n.id, p.Node)
+	if payload := p.Data.Payload(); len(payload) > 0 && payload[0] == codec.SnapshotChunkVersion2 {
+		k.n.s.counts[CountDrafted]++
 	}
 	k.Group.Chunk(p)
 }

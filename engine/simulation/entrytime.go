@@ -183,7 +183,6 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 		}
 		e, err := session.ReadEntry(entries[len(entries)-1].Data)
 		if err == nil && e.Session == session.Clock {
-			k.checkTimeLevel(n)
 			k.checkWrittenTime(n, own, int64(e.Answered))
 			k.noteWrittenTime(n, own, meta.LastID(), &e)
 			return

@@ -8,49 +8,27 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
-// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node may have
-// protocol level 1 to 5, so nodes also go back. A node that is refused for its level is upgraded
+// In a third of the runs, the cluster is in the middle of an upgrade: each life of a node has
+// protocol level 5 or 6, so nodes also go back. A node that is refused for its level is upgraded
 // for good, and all are once the faults have ended. In another third, each life decides for itself
-// about lease reads. In half of the rest, lives have level 5 or 6, so the cluster rises to 6 in the
-// middle of the run.
+// about lease reads.
 
 func (s *run) mixesLevels() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%3 == 0 }
-
-func (s *run) risesToNewest() bool { return s.trial == nil && mix(s.seed, 0x1e7e1)%6 == 2 }
 
 // drawLevel returns the protocol level of a node's next life.
 func (n *node) drawLevel() codec.Level {
 	s := n.s
-	mixed := s.mixesLevels()
-	if mixed && !s.healing && n.upgradedTo == 0 && n.lot(4)%3 == 0 {
-		s.counts[CountOldLives]++
-		return codec.Level1
-	}
 	level := codec.Level6
-	heldBack := s.risesToNewest() && !s.healing && n.upgradedTo < codec.Level6 && n.lot(12)%2 == 0
-	if mixed || heldBack {
+	if s.mixesLevels() && !s.healing && n.upgradedTo < level && n.lot(12)%3 > 0 {
+		s.counts[CountOldLives]++
 		level = codec.Level5
-	}
-	if mixed && n.lot(11)%3 == 0 {
-		level = codec.Level4
-	}
-	if mixed && n.lot(9)%2 == 0 {
-		level = codec.Level3
-	}
-	if mustBeNewest := (s.hasMemberData() && s.healing) || n.upgradedTo == codec.Level3; mixed && !mustBeNewest && n.lot(6)%2 == 0 {
-		level = codec.Level2
 	}
 	n.highestLevel = max(n.highestLevel, level)
 	return level
 }
 
 // tooOld reports whether the node's level is below one that the cluster may need.
-func (n *node) tooOld() bool {
-	if n.s.risesToNewest() {
-		return n.level < codec.Level6
-	}
-	return n.level == codec.Level1 || (n.level == codec.Level2 && n.s.hasMemberData())
-}
+func (n *node) tooOld() bool { return n.level < codec.Level6 }
 
 // drawLeaseReads returns whether a node's next life reads under a lease while it leads.
 func (n *node) drawLeaseReads() bool {
@@ -92,13 +70,5 @@ func (k *checker) checkRaise(n *node, before, next *codec.Membership) {
 		if !ignored && k.s.node(member.ID).highestLevel < next.RequiredLevel() {
 			k.s.violate("node %d raises the level, although node %d has never had it", n.id, member.ID)
 		}
-	}
-}
-
-// checkTimeLevel checks that a leader writes a time only to a log whose level keeps older nodes
-// out.
-func (k *checker) checkTimeLevel(n *node) {
-	if level := n.core.Membership().RequiredLevel(); level < codec.Level2 {
-		k.s.violate("node %d writes the time at level %d", n.id, level)
 	}
 }

@@ -128,7 +128,7 @@ type biography struct {
 	informed       bool           // was told so by a peer
 	refused        bool           // a peer reported that its log diverged
 
-	// highestLevel is the level of all lives, if above 1. No later life has a level below
+	// highestLevel is the highest level of all lives. No later life has a level below
 	// upgradedTo.
 	highestLevel, upgradedTo codec.Level
 

@@ -275,7 +275,7 @@ func (n *node) expectSessions() (check func()) {
 // entries, at a time when the leader can take no snapshot: during a restore, or after a crash.
 // Writes must succeed all the same.
 func (s *run) needPeerThatIsBehind() {
-	if !s.opts.OnDisk || s.mixesLevels() || len(s.groups) > 1 {
+	if !s.opts.OnDisk || len(s.groups) > 1 {
 		return
 	}
 	s.await("equal logs before a follower is left behind", s.settled)

@@ -86,9 +86,7 @@ func (w *workload) checkRelayedOrder(n *node, number uint64) {
 		w.newestApplied[o.origin] = number
 		return
 	}
-	// docs/compatibility.md has this limit of a leader below level 4.
-	excused := o.outcome == unknown && w.s.mixesLevels()
-	if later := w.ops[newest].at; o.relayed && !excused && later.index < o.at.index && o.at.of.isKept(later) {
+	if later := w.ops[newest].at; o.relayed && later.index < o.at.index && o.at.of.isKept(later) {
 		w.s.violate("node %d applies entry %d at %d, after entry %d at %d, which node %d was given later",
 			n.id, number, o.at.index, newest, later.index, o.origin.node)
 	}

@@ -237,7 +237,6 @@ func (k *snapshotFiles) Wanted(q consensus.SnapshotSend) {
 // Round implements [replica.Snapshots]. Some nodes purge everything possible, regardless of their
 // policy.
 func (k *snapshotFiles) Round() {
-	k.drafts.hadLevel3 = k.drafts.hadLevel3 || k.n.level >= codec.Level3
 	k.Group.Round()
 	k.checkDrafts()
 	if k.greedy && k.n.alive() {

@@ -74,7 +74,7 @@ func serve(ctx context.Context, args []string) error {
 	listen := flags.String("listen", "", "`address` for the other nodes (default 127.0.0.1:7000+ID)")
 	advertise := flags.String("advertise", "", "`address` at which the other nodes reach this one, if that is not -listen")
 	httpAddress := flags.String("http", "", "`address` for clients (default 127.0.0.1:8000+ID)")
-	url := flags.String("url", "", "`URL` at which clients reach this node, such as http://10.0.0.1:8001, for the other nodes to tell command millrace; versions before 0.6 can't be members afterwards")
+	url := flags.String("url", "", "`URL` at which clients reach this node, such as http://10.0.0.1:8001, for the other nodes to tell command millrace")
 	probes := flags.String("probes", "", "another `address` for /readyz and /livez alone, without TLS, for probes that have no certificate")
 	names := flags.String("names", "", "`hosts`, NAME,..., that clients may use for this node besides its IP addresses and localhost")
 	files := certificateFlags(flags)

@@ -41,7 +41,7 @@ const pebbleStateMagic = "examples/events/pebblestate/format.go: magic"
 
 // severalWritten lists the formats of which each version is still written, the newest one only if
 // its content needs it.
-var severalWritten = []string{"table of sessions", "snapshot chunk", "membership", "low-water mark of the log", "join request", "forwarded proposal", "forwarded batch"}
+var severalWritten = []string{"table of sessions", "snapshot chunk", "membership", "low-water mark of the log", "forwarded proposal", "forwarded batch"}
 
 // passing lists the versions of formats that exist only during a run of the suite, whose processes
 // are all of the same build.

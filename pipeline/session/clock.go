@@ -2,8 +2,7 @@ package session
 
 // Clock is the session that holds the group's time. Its client is the leader, which acknowledges
 // the present time, in milliseconds since 1970, as if that were a serial. So the time never goes
-// back, and snapshots contain it. Nodes before 0.4 keep it too, as an ordinary session. [NewID]
-// never returns this ID.
+// back, and snapshots contain it. [NewID] never returns this ID.
 const Clock ID = 1 << 63
 
 // Time returns the command that advances the time to millis. With tick, the state machine learns
@@ -11,7 +10,6 @@ const Clock ID = 1 << 63
 func Time(millis uint64, tick bool) Entry {
 	e := Entry{Op: OpCommand, Session: Clock, Answered: millis}
 	if tick {
-		// Versions before 0.4 take serial 1 for acknowledged already, so they don't apply it.
 		e.Serial = 1
 	}
 	return e
@@ -41,7 +39,6 @@ func (t *Table) HasClients() bool {
 func (t *Table) SetTime(millis uint64) {
 	clock := t.sessions[Clock]
 	if clock == nil {
-		// The table may come from the snapshot of a node before 0.4, which can evict the clock.
 		clock = &session{id: Clock}
 		t.add(clock)
 	}

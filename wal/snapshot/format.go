@@ -27,9 +27,6 @@ const (
 
 	flagStateless = 1 << 0
 
-	// SessionsBytesMax is the limit for sessions before 0.3. Nodes that need to receive a larger
-	// snapshot must run 0.3 or later.
-	SessionsBytesMax = 1 << 30
 	// sessionsBytesLimit exceeds what any group can store, a million sessions of a gigabyte each,
 	// but fits in an int, because sessions are read into memory.
 	sessionsBytesLimit = min(1<<52, math.MaxInt)

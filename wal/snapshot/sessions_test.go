@@ -84,7 +84,7 @@ func TestVerifyKeepsNoSessions(t *testing.T) {
 func TestManySessions(t *testing.T) {
 	t.Parallel()
 	meta := Meta{Base: baseAt(3, 900)}
-	if err := meta.validate(SessionsBytesMax + 1); err != nil {
+	if err := meta.validate(1<<30 + 1); err != nil {
 		t.Fatal(err)
 	}
 	h := header{cluster: "demo", group: 7, base: meta.Base, sessionsBytes: sessionsBytesLimit, chunkBytes: ChunkBytesMin}

@@ -46,8 +46,8 @@ var roles = [...]parameters{
 	// one.
 	Forwarding: {sizeMin: bytesMin, startSize: 4 << 20, forgetAfter: forgetAfter, targets: 1, probes: true},
 
-	// A follower's baseline latency may be the queue of an overloaded leader. Below level 5, the
-	// leader can't refuse late batches, which would crowd out the writes that still have a caller.
+	// A follower's baseline latency may be the queue of an overloaded leader. Canceled writes
+	// show that, and must not crowd out those that still have a caller.
 	Relay: {sizeMin: bytesMin, startSize: startBytesMin, forgetAfter: forgetAfter, targets: 1, probes: true, heedsCancelAge: true},
 
 	// This window is never full. It still measures the times that the batch delay and pools need.

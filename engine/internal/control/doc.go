@@ -22,7 +22,7 @@
 //	TraceContext   a member, the leader        before a traced, forwarded proposal    continues the trace
 //	Announce       any node, a peer            after a start or a broken connection   notes the sender's protocol level
 //
-// Only for peers that have announced level 2:
+// These have a kind of their own in package codec:
 //
 //	LeaseTerms     the leader, each member     after an election or a broken          keeps the lease, or learns that it may
 //	                                           connection                             hold an early election
@@ -32,16 +32,10 @@
 //	ClockQuery     the leader, each voter      after an election, then every 5 s      answers with its wall clock
 //	                                           while it writes the time
 //	ClockReply     a voter, the leader         after a ClockQuery                     lets the time leap if a majority agrees
-//
-// Only for peers that have announced level 3:
-//
 //	Withdraw       a member, the leader        when the caller of a forwarded         drops the proposal, unless it is in the log
 //	                                           proposal leaves
 //	MemberData     a member, the leader        while the membership has other data    writes it into the membership
 //	                                           for it than its configuration
-//
-// Only for peers that have announced level 5:
-//
 //	GroupsQuery    a restored host, each peer  until it has stored an answer          answers with its highest group
 //	GroupsReply    a host, the asker           after a GroupsQuery                    needs no report from it in higher groups
 //
@@ -50,11 +44,6 @@
 //	ForwardQuery   a member, the leader        while a forwarded proposal has waited  answers with ForwardLost, unless it is
 //	                                           long for its answer                    still working on the proposal
 //	ForwardLost    the leader, the asker       after a ForwardQuery                   gives the proposal an unknown outcome
-//
-// Level 3 also adds the caller's timeout to a forwarded proposal, and snapshots that are sent while
-// they are written. Level 4 adds only [codec.MessageForwardBatch] and its reply. A node that is
-// restricted to level 1 announces nothing, and sends one newer message: ClockQuery, to peers that
-// have announced themselves.
 //
 // A node closes the connection on a kind of message that it doesn't know. So if an announcement is
 // out of date, the broken connection makes the sender ask for the level again. Despite their name,

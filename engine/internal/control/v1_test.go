@@ -87,16 +87,16 @@ func TestUnknownMessagesAreIgnored(t *testing.T) {
 	}
 }
 
-// TestMessagesOfNewerLevels checks their meaning, and that only Announce can reach a node of
-// level 1.
+// TestMessagesOfNewerLevels checks their meaning, and which of them 0.18 can read.
 func TestMessagesOfNewerLevels(t *testing.T) {
 	t.Parallel()
 	leader := codec.LeaderID{Term: 7, Node: 3}
 	for m, level := range map[Message]codec.Level{
-		Announce{Level: 2}: codec.Level1, Announce{Level: 200, WantsReply: true}: codec.Level1,
-		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}: codec.Level2, Committed{Entry: codec.LogID{Leader: leader, Index: 9}}: codec.Level2,
-		LeaseAck{Leader: leader, Token: 5, Kept: true}: codec.Level2, LeaseAck{Leader: leader, Token: 6}: codec.Level2,
-		Withdraw{Proposal: 7}: codec.Level3, MemberData{Data: "east"}: codec.Level3,
+		Announce{Level: 2}: codec.LevelMin, Announce{Level: 200, WantsReply: true}: codec.LevelMin,
+		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}: codec.LevelMin, Committed{Entry: codec.LogID{Leader: leader, Index: 9}}: codec.LevelMin,
+		LeaseAck{Leader: leader, Token: 5, Kept: true}: codec.LevelMin, LeaseAck{Leader: leader, Token: 6}: codec.LevelMin,
+		Withdraw{Proposal: 7}: codec.LevelMin, MemberData{Data: "east"}: codec.LevelMin,
+		ForwardQuery{Query: Query{Number: 7, SentAt: 9}, Outcomes: 2}: codec.Level6,
 	} {
 		lane, sent := Encode(4, 9, m)
 		p, _, err := codec.ReadMessage(bytesOf(&sent), 1<<10)

@@ -6,8 +6,7 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// From level 2 on, each message has a kind of its own in package codec, and is sent only to peers
-// that have announced that level. [codec.Message] documents their fields.
+// These messages have a kind of their own in package codec. [codec.Message] documents their fields.
 
 func decodeV2(p *codec.Packet) Message {
 	m := &p.Message

@@ -80,10 +80,9 @@ type Member struct {
 }
 
 const (
-	messageVersion = 1
-	// messageVersion2 is written for groups other than 1, which versions before 0.4 don't know.
+	// Version 0.18 also writes messageVersion and messageVersion2, which only lack fields.
+	messageVersion  = 1
 	messageVersion2 = 2
-	// messageVersion3 is written for a learner, which versions before 0.7 would make a voter.
 	messageVersion3 = 3
 	// ExpectMax is the greatest [State].Expect. Two memberships of that size fit into a message.
 	ExpectMax = 64
@@ -91,13 +90,7 @@ const (
 
 // Encode returns the bytes of a message.
 func (m *Message) Encode() []byte {
-	m.Version = messageVersion
-	if m.Group != 0 {
-		m.Version = messageVersion2
-	}
-	if m.Learner {
-		m.Version = messageVersion3
-	}
+	m.Version = messageVersion3
 	return encode(m)
 }
 

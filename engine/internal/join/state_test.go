@@ -97,12 +97,12 @@ func FuzzReadMessage(f *testing.F) {
 	})
 }
 
-// TestLearnerAsksInANewVersion: released versions accept 1 and 2, and would ignore the field.
-func TestLearnerAsksInANewVersion(t *testing.T) {
-	for _, learner := range []bool{false, true} {
-		m, err := ReadMessage((&Message{Group: 2, State: new(State), Learner: learner}).Encode())
-		if err != nil || m.Learner != learner || (m.Version > 2) != learner {
-			t.Errorf("with Learner %t, the question is %+v, %v", learner, m, err)
+// TestQuestionsOfAllVersionsAreRead: 0.18 writes the lowest version that has its fields.
+func TestQuestionsOfAllVersionsAreRead(t *testing.T) {
+	for _, version := range []int{messageVersion, messageVersion2, messageVersion3} {
+		m, err := ReadMessage(fmt.Appendf(nil, `{"Version": %d, "State": {}}`, version))
+		if err != nil || m.State == nil {
+			t.Errorf("version %d: the question is %+v, %v", version, m, err)
 		}
 	}
 }

@@ -70,8 +70,8 @@
 //  10. A node is told that it was removed only by a peer that knows it as a former member, or whose
 //     log has just proved to be the same (removal.go). It also concludes that if so many hosts have
 //     left the group that the others can't elect a leader.
-//  11. A message goes only to peers that have announced its protocol level (level.go). A leader
-//     sends nothing to a member whose level is below that of the membership.
+//  11. A message above [codec.LevelMin] goes only to peers that have announced its level
+//     (level.go). A leader sends nothing to a member whose level is below that of the membership.
 //  12. A lease counts only followers that have agreed to keep it, and a follower holds an early
 //     election only if its leader has said that it has no lease (lease.go).
 //
@@ -87,8 +87,8 @@
 // Two of three disks are restored to one moment, and the third node is down. Nobody can tell, so
 // they go on. The third node then stays apart if it knows that its own later entries were committed
 // (6), or if log IDs were used twice (5). If they restart beside it, they take its word for a new
-// rollback until they find that its log contradicts theirs (8). If its log is longer, and it runs a
-// version before 0.7 or has purged the place, that takes its election or an operator.
+// rollback until they find that its log contradicts theirs (8). If its log is longer, and it has
+// purged the place, that takes its election or an operator.
 //
 // A node of an earlier cluster with the same name appears. Members know its ID with another disk,
 // and refuse the connection (1). Under an unknown ID, it is ignored if its cluster began

@@ -67,12 +67,9 @@ type LevelError struct {
 
 // Error names both levels and what to do.
 func (e *LevelError) Error() string {
-	feature := "the time in entries"
-	switch {
-	case e.Required >= codec.Level6:
+	feature := "data on members"
+	if e.Required >= codec.Level6 {
 		feature = "the format of its snapshots"
-	case e.Required >= codec.Level3:
-		feature = "data on members"
 	}
 	if e.Level == 0 {
 		return fmt.Sprintf("node %d is not known to have protocol level %d, which the cluster needs for %s; "+

@@ -164,7 +164,7 @@ func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 	if !member {
 		return
 	}
-	if info.Kind != control.KindUnknown && info.Kind != control.KindOf(n.Witness) {
+	if info.Kind != control.KindOf(n.Witness) {
 		err := &WitnessError{Node: n.ID, Opened: !n.Witness, Member: n.Witness, LogID: t.member.Status().MemberAt}
 		t.member.Refused(n.ID, err)
 		if !p.cluster.wrongKind {

@@ -17,10 +17,6 @@ import (
 //
 // A follower that restarts has forgotten the terms, and so keeps the lease.
 
-// termsAttempts is the number of unanswered attempts to send terms after which a leader asks for
-// the peer's level again.
-const termsAttempts = 8
-
 // leaseState is the agreement on a lease between this node and a peer.
 type leaseState struct {
 	// offered is the leadership of this node for which it has sent terms, and token identifies
@@ -29,8 +25,6 @@ type leaseState struct {
 	token   uint64
 	// agreed is set once the peer has answered them, even if it can't keep the lease.
 	agreed bool
-	// attempts counts how often they were sent.
-	attempts int
 
 	// told is the leadership of the peer for which it has sent terms, and duration the longest in
 	// any of them. A leader that resumes after a restart may have another setting.
@@ -41,8 +35,7 @@ type leaseState struct {
 // sendLeaseTerms sends a member this leader's terms, unless it has answered them.
 func (t *Table) sendLeaseTerms(p *peer) {
 	l, leadership := &p.lease, t.core.Vote().Leader
-	answered := l.agreed && l.offered == leadership
-	if answered || !p.level.understands(codec.Level2) {
+	if l.agreed && l.offered == leadership {
 		return
 	}
 	if l.offered != leadership {
@@ -50,14 +43,6 @@ func (t *Table) sendLeaseTerms(p *peer) {
 		l.offered = leadership
 		l.token = mix(t.cfg.Life + t.tokens)
 		l.agreed = false
-		l.attempts = 0
-	}
-	l.attempts++
-	if l.attempts%termsAttempts == 0 {
-		// The known level may be that of the peer's last process. If this one doesn't know the
-		// message, it closes the connection at each attempt. So ask for the level again.
-		p.level.noteDisconnected()
-		return
 	}
 	terms := control.LeaseTerms{Leader: leadership, Token: l.token}
 	if t.cfg.LeaseReads {
@@ -69,7 +54,7 @@ func (t *Table) sendLeaseTerms(p *peer) {
 func (t *Table) handleLeaseTerms(p *peer, m control.LeaseTerms) {
 	l := &p.lease
 	order := m.Leader.Compare(l.told)
-	if t.level == codec.Level1 || order < 0 {
+	if order < 0 {
 		return
 	}
 	if order > 0 {
@@ -95,8 +80,8 @@ func (t *Table) handleLeaseAck(p *peer, m control.LeaseAck) {
 	}
 }
 
-// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back as another
-// version, or with other timeouts.
+// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back with other
+// timeouts.
 func (t *Table) withdrawLeaseTerms(p *peer) {
 	counted := p.lease.agreed && t.cfg.LeaseReads
 	p.lease.offered, p.lease.agreed = codec.LeaderID{}, false
@@ -122,13 +107,11 @@ func (t *Table) LeaderHasNoLease() bool {
 }
 
 // LeaderMayCountOnLease reports whether the leader's lease may count on this node right now. If its
-// terms are unknown, it may have agreed them with this node's last process. A leader or follower of
-// level 1 has no such agreements.
+// terms are unknown, it may have agreed them with this node's last process.
 func (t *Table) LeaderMayCountOnLease() bool {
 	duration, known := t.leaderTerms()
 	if !known {
 		duration = t.cfg.ElectionTimeoutMin
 	}
-	agreements := known || (t.level > codec.Level1 && t.Level(t.core.Vote().Leader.Node) != codec.Level1)
-	return agreements && duration > 0 && !t.core.Leads() && t.core.HearsLeader(t.member.Now())
+	return duration > 0 && !t.core.Leads() && t.core.HearsLeader(t.member.Now())
 }

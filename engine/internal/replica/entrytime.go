@@ -17,8 +17,7 @@ import (
 //
 //	10:00:00.000, tick | set x | set y | 10:00:00.120 | set z | ... | 10:00:01.000, tick
 //
-// A leader writes it if the log has a time already, or if [Config.EntryTime] is set and the
-// cluster's protocol level allows it:
+// A leader writes it if the log has a time already, or if [Config.EntryTime] is set:
 //
 //   - after its election, and when a peer has returned, so that followers can check their clocks;
 //   - when the voters' clocks show that the time lags;
@@ -56,7 +55,7 @@ func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryT
 	return t
 }
 
-// A frame with the time has at most a registration before it.
+// In a frame that 0.18 or an earlier version has written, a registration may precede the time.
 const (
 	timeFrameEntriesMax = 2
 	timeFrameBytesMax   = codec.FrameHeaderSize + 64
@@ -170,7 +169,7 @@ func (t *entryTimes) writes() bool {
 	if r.status.Role != consensus.Leader || r.failure != nil {
 		return false
 	}
-	return r.applier.Time() != 0 || (r.cfg.EntryTime && r.levels.reached(timeLevel))
+	return r.applier.Time() != 0 || r.cfg.EntryTime
 }
 
 func (t *entryTimes) mayWrite() bool { return !t.r.status.Blocked && !t.waits() && t.writes() }
@@ -237,18 +236,11 @@ func (t *entryTimes) write() {
 	if r.now >= t.poll.nextAt && !t.poll.open() {
 		t.beginPoll()
 	}
-	count := uint32(1)
-	body := make([]byte, codec.FrameHeaderSize, timeFrameBytesMax)
-	if r.applier.Time() == 0 {
-		// Versions before 0.4 need the clock's session to be registered.
-		body = codec.AppendEntry(body, Registration(session.Clock, r.cfg.SessionsMax+1, 0))
-		count++
-	}
 	e := session.Time(t.takeTime(), tick)
-	body = codec.AppendEntry(body, session.AppendEntry(nil, &e))
+	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize, timeFrameBytesMax), session.AppendEntry(nil, &e))
 	r.in = consensus.Input{Kind: consensus.InputPropose}
 	r.in.Frame = codec.FrameMeta{
-		Group: r.cfg.Group, Kind: codec.EntrySession, Count: count, Size: len(body),
+		Group: r.cfg.Group, Kind: codec.EntrySession, Count: 1, Size: len(body),
 	}
 	// This can't use [Replica.step]: the frame is sealed with the header that the core assigns,
 	// between the step and the handling of its output.
@@ -297,7 +289,7 @@ func (t *trusting) advance(r *Replica) (done, stepped bool) {
 	}
 	// This member may have been elected after the round's own refresh.
 	r.times.refresh()
-	if r.times.waits() || r.levels.imminent() {
+	if r.times.waits() {
 		return false, false
 	}
 	if !r.times.writes() {

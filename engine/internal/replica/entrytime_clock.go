@@ -235,7 +235,7 @@ func (tk *timekeeper) takeTime() uint64 {
 	}
 	tk.floor.advance(tk.uptime, step)
 	tk.floor.raise(millis, tk.uptime)
-	if tk.poll.unaided || tk.onlyVoter() || tk.expected.millis < clockSetMin {
+	if tk.onlyVoter() || tk.expected.millis < clockSetMin {
 		tk.expected.raise(tk.floor.millis, tk.uptime)
 	} else {
 		tk.written = tk.floor.millis
@@ -269,8 +269,7 @@ func (tk *timekeeper) advanceLimit(clock int64) (millis int64, tooFarAhead bool)
 	if between(tk.expected.millis, clock) <= ClockLeadMax || tk.expected.millis < clockSetMin {
 		return clock, false
 	}
-	trustsOwnClock := tk.onlyVoter() || (tk.poll.unaided && !tk.checked)
-	if trustsOwnClock && tk.leapTo(clock) {
+	if tk.onlyVoter() && tk.leapTo(clock) {
 		return clock, false
 	}
 	return tk.expected.millis, true

@@ -23,9 +23,6 @@ type clockPoll struct {
 	// settled says that further answers are not worth waiting for: a poll has ended, or a majority
 	// agrees with the leader's clock.
 	settled bool
-	// unaided says that the leader can't get a majority's clocks, and has to judge its own: too few
-	// voters have the protocol level.
-	unaided bool
 
 	// token identifies the open poll, so that a late answer to an earlier one does not count.
 	token          uint64
@@ -73,7 +70,7 @@ func (tk *timekeeper) continuePoll() {
 	}
 	for i := range p.voters {
 		v := &p.voters[i]
-		if !v.answered && r.now >= v.queryAt && r.table.TellsClock(v.id) {
+		if !v.answered && r.now >= v.queryAt {
 			v.queryAt = r.now.Add(r.cfg.HeartbeatInterval)
 			r.SendControl(v.id, control.ClockQuery{Token: p.token})
 		}
@@ -81,23 +78,13 @@ func (tk *timekeeper) continuePoll() {
 }
 
 func (tk *timekeeper) endPoll() {
-	r, p := tk.r, &tk.poll
-	able := 1 // the leader itself
-	for _, v := range p.voters {
-		if r.table.TellsClock(v.id) {
-			able++
-		}
-	}
-	p.unaided = able < p.majority() && !r.levels.reached(timeLevel)
+	p := &tk.poll
 	p.voters = p.voters[:0]
 	p.settled = true
 }
 
-// handleClockQuery answers even if the leader's level is not known yet: the query proves it.
 func (tk *timekeeper) handleClockQuery(from codec.NodeID, m control.ClockQuery) {
-	if tk.r.cfg.level() >= timeLevel {
-		tk.r.SendControl(from, control.ClockReply{Token: m.Token, Millis: tk.clock()})
-	}
+	tk.r.SendControl(from, control.ClockReply{Token: m.Token, Millis: tk.clock()})
 }
 
 // noteAnswer counts a voter's clock. The time that the answer has travelled is not added, so the
@@ -129,7 +116,6 @@ func (tk *timekeeper) noteAnswer(from codec.NodeID, m control.ClockReply) {
 	slices.Sort(clocks)
 	// A majority has reached this time, so a minority of fast clocks can't raise it.
 	p.agreed = reading{clocks[len(clocks)-p.majority()], tk.uptime}
-	p.unaided = false
 	p.settled = p.settled || near >= p.majority()
 	if len(clocks) > len(p.voters) { // all have answered
 		tk.endPoll()

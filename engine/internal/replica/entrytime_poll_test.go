@@ -7,10 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 // restartUnder restarts all members, and has one of them lead first.
@@ -90,59 +87,4 @@ func TestTimeFollowsAllClocksWhenTheyAreSet(t *testing.T) {
 	g.offsets = map[codec.NodeID]time.Duration{1: day, 2: day, 3: day}
 	g.pass(pollInterval)
 	g.wantTime(day)
-}
-
-// TestLeaderAmongOlderVoters: in a log that got its time at level 1, it has nobody to ask.
-func TestLeaderAmongOlderVoters(t *testing.T) {
-	g := &timedGroup{group: newGroup(t, 3), start: time.UnixMilli(1_700_000_000_000)}
-	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
-		if p.Message.Kind == codec.MessageClock {
-			t.Error("a peer that has announced no level is asked for its clock")
-		}
-		if !control.Is(&p.Message) {
-			return false
-		}
-		_, announces := control.Decode(p).(control.Announce)
-		return announces
-	}
-	for id := range g.members {
-		g.configure(id)
-	}
-	_, leader, _ := g.lead()
-	first := session.Time(uint64(g.start.UnixMilli()), false)
-	for _, data := range [][]byte{Registration(session.Clock, 10, 0), session.AppendEntry(nil, &first)} {
-		err := leader.Propose(&pipeline.Proposal{Kind: codec.EntrySession, Data: data}, func(pipeline.Result, error) {})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	g.pass(2 * timeout)
-	g.wantTime(0)
-
-	g.offsets = map[codec.NodeID]time.Duration{1: day, 2: day, 3: day}
-	g.wantTime(0)
-	g.restartUnder(2)
-	g.pass(timeout)
-	g.wantTime(day)
-}
-
-// TestRestrictedLeaderChecksItsClock: the log got its time at level 1, and one member keeps it
-// there.
-func TestRestrictedLeaderChecksItsClock(t *testing.T) {
-	g := &timedGroup{group: newGroup(t, 3), start: time.UnixMilli(1_700_000_000_000)}
-	g.members[2].adjust = ofLevel1
-	g.restart(1, 2, 3)
-	_, leader, _ := g.lead()
-	first := session.Time(uint64(g.start.UnixMilli()), false)
-	for _, data := range [][]byte{Registration(session.Clock, 10, 0), session.AppendEntry(nil, &first)} {
-		err := leader.Propose(&pipeline.Proposal{Kind: codec.EntrySession, Data: data}, func(pipeline.Result, error) {})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	g.pass(2 * timeout)
-	g.offsets = map[codec.NodeID]time.Duration{2: day}
-	g.restartUnder(2)
-	g.pass(2 * timeout)
-	g.wantTime(0)
 }

@@ -152,14 +152,9 @@ const (
 	forIncarnations
 )
 
-// mayChange reports whether this member may change the membership by itself now. An imminent level
-// comes first, since proposals wait for it and another change would hold it up.
-func (m *members) mayChange(why autoReason) bool {
-	r := m.r
-	if r.status.Role != consensus.Leader || !m.settled(r.core.Membership()) {
-		return false
-	}
-	return why == forLevel || !r.levels.imminent()
+// mayChange reports whether this member may change the membership by itself now.
+func (m *members) mayChange() bool {
+	return m.r.status.Role == consensus.Leader && m.settled(m.r.core.Membership())
 }
 
 // changeAutomatically changes the membership for an [autoReason], and reports whether it did. If a
@@ -167,7 +162,7 @@ func (m *members) mayChange(why autoReason) bool {
 // appended. The open changes of callers wait for it, and their conditions don't fail because of it.
 func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Membership) bool) bool {
 	r := m.r
-	if !m.mayChange(why) {
+	if !m.mayChange() {
 		return false
 	}
 	next := r.core.Membership().Clone()

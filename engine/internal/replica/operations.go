@@ -175,7 +175,7 @@ func (i Initialize) begin(r *Replica) {
 		r.answerFailed(i.Caller, r.table.Excluded())
 		return
 	}
-	r.Step(consensus.Input{Kind: consensus.InputInitialize, Membership: i.Membership})
+	r.Step(consensus.Input{Kind: consensus.InputInitialize, Membership: r.levels.first(i.Membership)})
 	switch {
 	case r.failure != nil:
 		r.answerFailed(i.Caller, r.StopCause())

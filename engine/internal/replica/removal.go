@@ -54,8 +54,8 @@ func (rm *removal) round() {
 		return
 	}
 	rm.next = timerAt(r.now.Add(r.cfg.ElectionTimeoutMin))
-	// The query travels as a forwarded proposal that no leader can append, so that older versions
-	// refuse it. Its answer looks like the reply to one, so the two must not share a number.
+	// The query travels as a forwarded proposal that no leader can append. Its answer looks like the
+	// reply to one, so the two must not share a number.
 	rm.number = r.upstream.takeNumbers(1)
 	rm.gone = nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)

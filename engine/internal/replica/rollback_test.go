@@ -177,7 +177,7 @@ func TestCommittedIsToldToAPeerThatDoesNotAsk(t *testing.T) {
 		told = told || p.Node == follower.id && p.Message.Kind == codec.MessageCommitted
 		return false
 	}
-	leader.receiveFrom(follower.id, control.Announce{Level: codec.Level2})
+	leader.receiveFrom(follower.id, control.Announce{Level: codec.LevelMin})
 	leader.round()
 	if !told {
 		t.Error("the peer is not told the last committed entry")
@@ -198,7 +198,7 @@ func toldByNode3(t *testing.T, end func(last codec.LogID) codec.LogID, lost func
 		m := g.members[id]
 		m.restart(func(state *codec.LogState) { state.Commit = last.Index })
 		g.pass(timeout / 50)
-		m.receiveFrom(3, control.Announce{Level: codec.Level2})
+		m.receiveFrom(3, control.Announce{Level: codec.LevelMin})
 		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10}, Committed: end(last)})
 		m.round()
 	}

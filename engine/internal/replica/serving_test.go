@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TestWithdrawBehindABatchOfLevel4: version 0.10 takes one number for a whole batch. So the next
-// numbers belong to other proposals, which can still leave the queue once the batch is answered.
-func TestWithdrawBehindABatchOfLevel4(t *testing.T) {
+// TestWithdrawBehindAWholeBatch: a batch that is queued whole has one number. The next numbers
+// may belong to other proposals, which can still leave the queue once the batch is answered.
+func TestWithdrawBehindAWholeBatch(t *testing.T) {
 	g, leader, follower := led(t, 3)
 	receive := func(kind codec.MessageKind, number uint64, payload []byte) {
 		leader.inbox.Packets = append(leader.inbox.Packets, codec.Packet{

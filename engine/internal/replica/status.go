@@ -119,8 +119,7 @@ func (s *PublishedStatus) Why() string {
 // FloorBlocks is the reason of a node that withholds its vote.
 func (s *PublishedStatus) FloorBlocks() string {
 	if s.otherImport != 0 {
-		return fmt.Sprintf("its import differs from that of node %d, so it waits for a leader's state; "+
-			"if the leader runs version 0.10 or older, upgrade it", s.otherImport)
+		return fmt.Sprintf("its import differs from that of node %d, so it waits for a leader's state", s.otherImport)
 	}
 	if s.emptyCopy != "" {
 		return s.emptyCopy

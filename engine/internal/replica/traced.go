@@ -6,26 +6,22 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TraceParent identifies a span. Package engine exports it, and its released API declares it here.
-type TraceParent control.TraceParent
+// TraceParent identifies a span.
+type TraceParent = control.TraceParent
 
 // TracedContext is the context of an asynchronous write whose trace the leader should continue.
 type TracedContext interface {
 	Span() (parent TraceParent, state string)
 }
 
-// sendTrace tells the leader that a write in the next message belongs to a trace. A leader below
-// level 5 may ignore a message with a tracestate, so it is sent the parent alone first. If it
-// understands both, the second replaces the first. A tracestate that is too long is left out.
+// sendTrace tells the leader that a write in the next message belongs to a trace. A tracestate
+// that is too long is left out.
 func (u *upstream) sendTrace(number uint64, parent TraceParent, state string) {
 	if parent == (TraceParent{}) {
 		return
 	}
-	trace := control.TraceContext{Proposal: number, Parent: control.TraceParent(parent)}
-	if state != "" && len(state) <= control.TraceStateMax {
-		if !u.understands(codec.Level5) {
-			u.r.SendControl(u.under.Node, trace)
-		}
+	trace := control.TraceContext{Proposal: number, Parent: parent}
+	if len(state) <= control.TraceStateMax {
 		trace.State = state
 	}
 	u.r.SendControl(u.under.Node, trace)
@@ -59,7 +55,7 @@ func (s *serving) handleTraceContext(from codec.NodeID, m control.TraceContext) 
 // function to call with the outcome, which is never nil.
 func (s *serving) follow(id servedID, proposal *pipeline.Proposal) (end func(codec.LogID, error)) {
 	if t, known := s.traced[id.peer].byNumber[id.number]; known && s.r.observer != nil {
-		proposal.Observe, end = s.r.observer.Forwarded(TraceParent(t.Parent), t.State, len(proposal.Data))
+		proposal.Observe, end = s.r.observer.Forwarded(t.Parent, t.State, len(proposal.Data))
 	}
 	if end == nil {
 		return func(codec.LogID, error) {}

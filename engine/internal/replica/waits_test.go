@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -34,34 +33,6 @@ func TestWritesWaitForATransfer(t *testing.T) {
 	var refusal *NotLeaderError
 	if !errors.As(write.errs[0], &refusal) || refusal.Leader.ID != target.id {
 		t.Errorf("the write got %v, want a refusal that names node %d", write.errs[0], target.id)
-	}
-}
-
-func TestFirstWriteWaitsForTheLevel(t *testing.T) {
-	g := newGroup(t, 3)
-	leader := g.members[1]
-	leader.restartWith(withTime)
-	leader.inbox.Requests = []Request{
-		Initialize{&answers{}, g.firstMembership()},
-		Command{&answers{}, consensus.Input{Kind: consensus.InputElect}},
-	}
-	// The write must arrive before the leader's first commit, after which the level rises at once.
-	for leader.Status().Role != consensus.Leader && g.now < consensus.Instant(10*timeout) {
-		g.pass(time.Millisecond)
-	}
-	if s := leader.Status(); s.Role != consensus.Leader || s.Established {
-		t.Fatalf("the role is %v, and established is %v, want a new leader", s.Role, s.Established)
-	}
-
-	write := &answers{}
-	if err := leader.proposed.ProposeAsync([]byte("x"), write.Answer); err != nil {
-		t.Fatal(err)
-	}
-	g.until("an answer", func() bool { return len(write.errs) > 0 })
-	g.until("the log has a time", func() bool { return leader.machine.Time() != 0 })
-	raised := leader.Status().MemberAt
-	if id := write.results[0].LogID; write.errs[0] != nil || id.Index < raised.Index {
-		t.Errorf("the write got %v, %v, want an entry after %v", id, write.errs[0], raised)
 	}
 }
 

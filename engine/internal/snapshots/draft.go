@@ -3,15 +3,9 @@ package snapshots
 import (
 	"fmt"
 
-	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
-
-// draftLevel is the protocol level that a peer needs to receive a snapshot while it is written.
-// Other peers wait for its end.
-const draftLevel = codec.Level3
 
 // draft is a snapshot with a state that peers can get while it is written.
 //
@@ -36,7 +30,7 @@ func (t *creating) offerDraft(run *attempt, d *snapshot.Draft, info snapshot.Inf
 func (ss *sending) draftFor(s *send) *draft {
 	g := ss.g
 	run := g.create.running
-	if run == nil || run.draft == nil || !g.member.Understands(s.to.To, draftLevel) {
+	if run == nil || run.draft == nil {
 		return nil
 	}
 	if info := &run.draft.info; info.Base.ID.Index < s.to.AtLeast || g.isOtherImport(info) {
@@ -54,26 +48,13 @@ func (ss *sending) useDraft(s *send, sc *shipment.SenderConfig) {
 	case s.info.Size == 0:
 		// The snapshot is still being written.
 		s.draft = ss.draftFor(s)
-	case s.draft != nil:
-		// The snapshot is complete. The peer can continue from an earlier draft only if that became
-		// this snapshot, and if the peer still understands drafts.
-		same := s.draft.info.ID() == s.info.ID()
-		if !same || !ss.g.member.Understands(s.to.To, draftLevel) {
-			s.draft = nil
-		}
+	case s.draft != nil && s.draft.info.ID() != s.info.ID():
+		// The snapshot is complete, and the earlier draft became another one.
+		s.draft = nil
 	}
 	if d := s.draft; d != nil {
 		sc.Draft, sc.Written = d.number, d.Written
 		sc.Open = func() (shipment.File, error) { return d.Open() }
-	}
-}
-
-// checkDraftLevel stops the sender of a draft if its peer has reconnected, and so may now run a
-// version before 0.6. The next sender continues the transfer.
-func (ss *sending) checkDraftLevel(s *send) {
-	if s.sender != nil && s.draft != nil && !ss.g.member.Understands(s.to.To, draftLevel) {
-		ss.g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: errReconnected})
-		s.stop()
 	}
 }
 

@@ -15,9 +15,6 @@ var errRestoring = errors.New("a state is being restored")
 // errObsolete is why a snapshot was not completed. That is no failure.
 var errObsolete = errors.New("a newer state has replaced the one that is being written")
 
-// errReconnected is why a sender was replaced by another one.
-var errReconnected = errors.New("the connection to the peer broke; sending continues once its version is known again")
-
 // errOtherCluster is why a received snapshot is not kept.
 var errOtherCluster = errors.New("its membership has other data directories for the same node IDs, so it belongs to another cluster")
 

@@ -91,7 +91,8 @@ func ClockAt(given codec.LogID, clock []byte) []byte {
 }
 
 // InheritedLevel returns the Level of a new cluster's membership, if its log or time comes from a
-// cluster with this one. The time needs level 2, and level 3 is only for data on the old members.
+// cluster with this one. Logs with a time had level 2 up to 0.18, and level 3 is only for data on
+// the old members.
 func InheritedLevel(old *codec.Membership) codec.Level { return min(old.Level, codec.Level2) }
 
 // WriteImport writes the state of an export as a snapshot. cfg is where the node keeps its

@@ -158,7 +158,6 @@ func (ss *sending) update(s *send, peer *consensus.PeerStatus, now consensus.Ins
 	if s.sender != nil && s.sender.Vote() != g.member.Status().Vote {
 		s.stop()
 	}
-	ss.checkDraftLevel(s)
 	ss.unblock(s, peer)
 	s.alive = peer.LastHeard.Add(g.cfg.ElectionTimeoutMax) > now
 	ss.noteHeld(s)

@@ -14,9 +14,6 @@ import (
 // The voter begins its log there and acknowledges entries, but applies none. It asks for the state
 // like a node whose snapshot is damaged, and gets it once the leader can capture it.
 
-// baseLevel is the protocol level that an ordinary member needs to accept a base without a state.
-const baseLevel = codec.Level3
-
 // stall measures for how long a leader has committed none of its waiting entries.
 type stall struct {
 	commit codec.Index
@@ -57,9 +54,6 @@ func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
 	g := ss.g
 	// A witness gets only a base anyway, and a base helps only a voter that gets no entries.
 	if s.to.MetadataOnly || !peer.Voter || peer.Streaming {
-		return false
-	}
-	if !g.member.Understands(peer.Node, baseLevel) {
 		return false
 	}
 	// A leader that leaves does so as soon as the peer acknowledges. If no other voter had the

@@ -18,7 +18,9 @@ type Cables struct {
 	delayed map[[2]codec.NodeID][]func()               // sends that wait; see [Cables.Delay]
 	Silent  atomic.Bool                                // nobody is told that what was cut off is lost
 	Clogged atomic.Bool                                // snapshots don't get through, and nobody is told
-	Older   atomic.Bool                                // nodes answer as version 0.1, which does not say as what it was opened
+	// Disguised makes witnesses pass for ordinary nodes and the reverse, so that no leader notices
+	// a node of the wrong kind.
+	Disguised atomic.Bool
 }
 
 func newCables() *Cables {
@@ -123,8 +125,8 @@ func (p *plug) Start(link codec.Link) error {
 func (p *plug) Send(lane codec.Lane, packets []codec.Packet) {
 	kept := make([]codec.Packet, 0, len(packets))
 	for _, packet := range packets {
-		if packet.Message.Kind == codec.MessageVoteReply && p.cables.Older.Load() {
-			packet.Message.Commit = 0
+		if m := &packet.Message; m.Kind == codec.MessageVoteReply && p.cables.Disguised.Load() {
+			m.Commit = 3 - m.Commit // 1 is an ordinary member, 2 a witness; see [codec.Message]
 		}
 		if packet.Message.Kind == codec.MessageSnapshot && p.cables.Clogged.Load() {
 			continue

@@ -42,7 +42,6 @@ var treatments = map[treatment]map[string]string{
 		"Table":        "cfg core store member untrusted",
 		"history":      "core",
 		"levelState":   "asks",
-		"leaseState":   "attempts",
 		"CommitStage":  "log",
 	},
 	unsynced: {

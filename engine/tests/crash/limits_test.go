@@ -32,11 +32,9 @@ func TestAddressInUse(t *testing.T) {
 	stillGood(t, cfg, b) // the failed Open released the directory
 }
 
-func TestAddressThatIsNone(t *testing.T) {
+func TestAddressThatIsOpenToAll(t *testing.T) {
 	dir, b := filledDir(t, 1)
-	for listen, kind := range map[string]error{
-		"127.0.0.1": netio.ErrConfig, "127.0.0.1:port": netio.ErrConfig, "0.0.0.0:0": netio.ErrInsecure, ":0": netio.ErrInsecure,
-	} {
+	for listen, kind := range map[string]error{"0.0.0.0:0": netio.ErrInsecure, ":0": netio.ErrInsecure} {
 		cfg := soloConfig(dir)
 		cfg.Listen = listen
 		refuses(t, cfg, kind, listen)

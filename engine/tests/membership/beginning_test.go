@@ -729,7 +729,7 @@ func testInitializeAfterImport(t *testing.T) {
 	}
 }
 
-// TestImportedClusterIsNew: like an initialized cluster, it gets an entry time although a member
+// TestImportedClusterIsNew: like an initialized cluster, it gets member data although a member
 // has never started.
 func TestImportedClusterIsNew(t *testing.T) { testbed.Virtually(t, testImportedClusterIsNew) }
 
@@ -738,10 +738,10 @@ func testImportedClusterIsNew(t *testing.T) {
 	o.imports(1, o.export("a"))
 	for id := engine.NodeID(1); id <= 2; id++ {
 		cfg := o.config(id)
-		cfg.EntryTime = time.Second
+		cfg.MemberData = "data"
 		node, err := o.start(cfg, &notebook{})
 		o.must(err)
 		o.nodes[id] = node
 	}
-	testbed.Until(t, "level 2", func() bool { return o.nodes[1].Membership().Level >= 2 })
+	testbed.Until(t, "level 3", func() bool { return o.nodes[1].Membership().Level == 3 })
 }

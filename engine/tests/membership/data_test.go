@@ -69,49 +69,23 @@ func memberOf(r *engine.Raft, id codec.NodeID) engine.Node {
 	return n
 }
 
-// TestMemberDataWaitsForTheLevel: one older node keeps it out of the membership, however it is set,
-// and can't return afterwards.
+// TestMemberDataWaitsForTheLevel: a member that is down may be pinned below it.
 func TestMemberDataWaitsForTheLevel(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
-		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
-			withData(cfg)
-			if cfg.NodeID == 3 {
-				cfg.ProtocolLevel = 2
-			}
-		}})
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.ProtocolLevel = 5 }})
 		c.Propose("x")
-		time.Sleep(time.Minute)
-		if m := c.Leader().Membership(); m.RequiredLevel() != 1 {
-			t.Fatalf("the membership is %+v beside a node of level 2", m)
-		}
-		wantRefusal := func(want engine.LevelError) {
-			t.Helper()
-			_, err := c.Leader().ChangeMembership(t.Context(), engine.SetNode(engine.Node{ID: 2, Data: "by hand"}))
-			if refused := (*engine.LevelError)(nil); !errors.As(err, &refused) || *refused != want {
-				t.Errorf("got %v, want %v", err, &want)
-			}
-		}
-		wantRefusal(engine.LevelError{Node: 3, Level: 2, Required: 3})
-		older := c.Configs[3]
 		c.Close(3)
 		time.Sleep(time.Minute)
-		wantRefusal(engine.LevelError{Node: 3, Required: 3})
-
-		newer := older
-		newer.ProtocolLevel = 0
-		c.Configs[3] = newer
+		byHand := engine.SetNode(engine.Node{ID: 2, Data: "by hand"})
+		_, err := c.Leader().ChangeMembership(t.Context(), byHand)
+		if refused := (*engine.LevelError)(nil); !errors.As(err, &refused) || *refused != (engine.LevelError{Node: 3, Required: 3}) {
+			t.Errorf("got %v, want a LevelError for node 3", err)
+		}
 		c.Open(3)
-		for id := range c.Nodes {
-			awaitData(c, id, fmt.Sprint("name ", id))
-		}
-		c.Close(3)
-		c.Configs[3] = older
-		older.Log, older.Dir, older.Listen = testbed.OpenFileLog(t, older), "", ""
-		older.Transport = c.Net.Transport(3, older.ClusterID, older.Log.Incarnation())
-		if _, err := engine.Open(older, testbed.NewRegister()); !errors.As(err, new(*engine.LevelError)) {
-			t.Errorf("the older node opens with %v", err)
-		}
+		time.Sleep(time.Minute)
+		c.Change(byHand)
+		awaitData(c, 2, "by hand")
 	})
 }
 
@@ -145,34 +119,6 @@ func TestFirstDataComesWithANewVoter(t *testing.T) {
 		third.Data = "third"
 		c.Change(engine.AddVoter(third))
 		awaitData(c, 3, "third")
-	})
-}
-
-// TestWithdrawnDataKeepsTheWayBack: a request that had to wait is forgotten with its setting.
-func TestWithdrawnDataKeepsTheWayBack(t *testing.T) {
-	t.Parallel()
-	testbed.Watched(t, func(t *testing.T) {
-		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
-			switch cfg.NodeID {
-			case 2:
-				withData(cfg)
-			case 3:
-				cfg.ProtocolLevel = 2
-			}
-		}})
-		c.Propose("x")
-		for _, id := range []codec.NodeID{2, 3} {
-			time.Sleep(time.Minute)
-			c.Close(id)
-			cfg := c.Configs[id]
-			cfg.MemberData, cfg.ProtocolLevel = "", 5
-			c.Configs[id] = cfg
-			c.Open(id)
-		}
-		time.Sleep(time.Minute)
-		if m := c.Leader().Membership(); m.RequiredLevel() != 1 {
-			t.Errorf("no node has the setting, but the membership is %+v", m)
-		}
 	})
 }
 

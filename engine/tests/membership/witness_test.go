@@ -124,7 +124,7 @@ func TestWitnessIsAddedAndRemoved(t *testing.T) {
 func TestNodeMustBeOpenedAsWhatItIs(t *testing.T) {
 	t.Parallel()
 	c := testbed.Start(t, testbed.Options{Nodes: 1, TCP: true, Cables: true, Adjust: func(cfg *engine.Config) { cfg.Witness = cfg.NodeID == 2 }})
-	c.Cables.Older.Store(true) // else the leader finds out first
+	c.Cables.Disguised.Store(true) // else the leader finds out first
 	second := c.Add(2)
 	second.Witness = false
 	if _, err := c.Leader().ChangeMembership(t.Context(), engine.AddLearner(second)); err != nil {
@@ -146,10 +146,12 @@ func TestNodeMustBeOpenedAsWhatItIs(t *testing.T) {
 	}
 	cfg.Witness = false
 	c.Configs[2] = cfg
+	c.Cables.Disguised.Store(false)
 	c.Open(2)
 	c.Propose("x")
 	c.Agree(1)
 
+	c.Cables.Disguised.Store(true)
 	third := c.Add(3)
 	third.Witness = true
 	if _, err := c.Leader().ChangeMembership(t.Context(), engine.AddLearner(third)); err != nil {

@@ -135,22 +135,9 @@ func offerHalf(t *testing.T, c change, size int, role string) {
 // for callers that have left.
 func TestAboveCapacityWithAsyncFollower(t *testing.T) {
 	t.Parallel()
-	overloadLeaderAndFollower(t, nil, 0.55)
-}
-
-// TestAboveCapacityBelowLevel5: such a leader can't refuse late batches, so the follower must hold
-// them back.
-func TestAboveCapacityBelowLevel5(t *testing.T) {
-	testenv.OnlyFull(t, "writes.TestOverloadedLeaderOfLevel4 has the same site")
-	t.Parallel()
-	overloadLeaderAndFollower(t, func(cfg *engine.Config) { cfg.ProtocolLevel = 4 }, 0.8)
-}
-
-func overloadLeaderAndFollower(t *testing.T, adjust func(*engine.Config), usedMin float64) {
 	simulate(t, func(t *testing.T) {
-		const perSecond, settled, end = 200, 20 * time.Second, time.Minute
+		const perSecond, settled, end, usedMin = 200, 20 * time.Second, time.Minute, 0.55
 		s := site.New(t, site.Spec{RoundTrip: ms, SyncTime: ms, ApplyTime: time.Second / perSecond})
-		s.Adjust = adjust
 		nodes := s.Start(3)
 		p := engine.Proposal{Data: make([]byte, 1000), Forward: true}
 		direct := site.Arrive(1.25*perSecond, end, site.Submit(nodes[0], p).Timeout(time.Second))

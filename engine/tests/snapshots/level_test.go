@@ -1,7 +1,6 @@
 package snapshots
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -10,8 +9,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestNewClusterKeepsTheLevelOfItsTime: versions before 0.4 would misread the time, so they must
-// stay out of a cluster that continues it. Data on the old members needs no level there.
+// TestNewClusterKeepsTheLevelOfItsTime: every version writes the same first
+// membership for an export. Data on the old members needs no level there.
 func TestNewClusterKeepsTheLevelOfItsTime(t *testing.T) {
 	t.Parallel()
 	old, export := t.TempDir(), filepath.Join(t.TempDir(), "export")
@@ -48,9 +47,5 @@ func TestNewClusterKeepsTheLevelOfItsTime(t *testing.T) {
 		if got := data.Membership.RequiredLevel(); err != nil || got != x.want {
 			t.Errorf("%s: level %d and error %v, want level %d", name, got, err, x.want)
 		}
-	}
-	restricted := engine.Config{NodeID: 1, ClusterID: "second", Dir: t.TempDir(), Listen: address, ProtocolLevel: 1}
-	if err := recovers(restricted); !errors.As(err, new(*engine.LevelError)) {
-		t.Errorf("Recover with ProtocolLevel 1 returns %v", err)
 	}
 }

@@ -14,11 +14,10 @@ import (
 )
 
 // TestSlowStateMachineSkipsAhead: on a small disk, its log and its snapshots stay bounded, its
-// leader shows it as behind, and it ends with the same state. That also holds if it hangs, and if
-// the leader has protocol level 1.
+// leader shows it as behind, and it ends with the same state. That also holds if it hangs.
 func TestSlowStateMachineSkipsAhead(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{"slow", "hangs", "level 1"} {
+	for _, kind := range []string{"slow", "hangs"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			testbed.Watched(t, func(t *testing.T) {
@@ -33,9 +32,6 @@ func TestSlowStateMachineSkipsAhead(t *testing.T) {
 					Adjust: func(cfg *engine.Config) {
 						cfg.Snapshot.Bytes, cfg.Keep.Bytes, cfg.UnappliedBytesMax = 1<<20, 1<<20, 8<<20
 						giveRoom(cfg, 512<<10)
-						if kind == "level 1" && cfg.NodeID == 1 {
-							cfg.ProtocolLevel = 1
-						}
 					},
 				})
 				machines[slow].Cost(5 * time.Second / perSecond)

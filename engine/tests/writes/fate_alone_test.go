@@ -198,7 +198,8 @@ func TestFatesOfOpen(t *testing.T) {
 		return err
 	}
 	must(t, open(nil, func(*engine.Config) {}), "ConfigError", engine.FateNotDone)
-	must(t, open(testbed.NewRegister(), func(cfg *engine.Config) { cfg.Listen = "nowhere" }), "netio.ErrConfig", engine.FateNotDone)
+	must(t, open(testbed.NewRegister(), func(cfg *engine.Config) { cfg.Listen = "nowhere" }), "ConfigError", engine.FateNotDone)
+	must(t, testbed.Err(netio.NewTCP(netio.Config{})), "netio.ErrConfig", engine.FateNotDone)
 	must(t, open(testbed.NewRegister(), func(cfg *engine.Config) { cfg.Listen = "0.0.0.0:0" }), "netio.ErrInsecure", engine.FateNotDone)
 	r, err := engine.Open(good, testbed.NewRegister())
 	if err != nil {

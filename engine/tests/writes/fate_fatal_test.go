@@ -50,7 +50,6 @@ func TestLogOfAWitness(t *testing.T) {
 	witnesses := o.Adjust
 	o.Adjust = func(cfg *engine.Config) { testbed.LongTimeouts(cfg); witnesses(cfg) }
 	c := testbed.Start(t, o)
-	c.Cables.Older.Store(true) // its leader would find out, and leave it alone
 	c.Propose("x")
 	if _, err := c.Nodes[3].Wait(t.Context(), engine.CommittedAtLeast(c.Leader().Metrics().Last.Index)); err != nil {
 		t.Fatal(err)
@@ -58,6 +57,7 @@ func TestLogOfAWitness(t *testing.T) {
 	again := c.Node(3)
 	again.Witness = false
 	c.Change(engine.Remove(3))
+	c.Cables.Disguised.Store(true) // its leader would find out, and leave it alone
 	if _, err := c.Leader().ChangeMembership(t.Context(), engine.AddLearner(again)); err != nil {
 		t.Fatal(err)
 	}

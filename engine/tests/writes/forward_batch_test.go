@@ -2,7 +2,6 @@ package writes
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -22,7 +21,6 @@ const (
 // crowdAtFollower makes concurrent blocking calls at a follower that has measured a high rate.
 type crowdAtFollower struct {
 	*slowCluster
-	level codec.Level
 }
 
 // together makes a call for each member of the crowd, and returns the errors.
@@ -70,7 +68,7 @@ func (c crowdAtFollower) concurrent() {
 	began := time.Now()
 	c.wantAll(c.together(all(time.Second), all(10)), succeeded)
 	batches, _ := c.Cables.Count(c.follower.NodeID(), codec.MessageForwardBatch)
-	if took := time.Since(began); took > 10*time.Millisecond || (batches > 0) != (c.level >= codec.Level5) {
+	if took := time.Since(began); took > 10*time.Millisecond || batches == 0 {
 		c.t.Errorf("the calls took %v, and %d batches were sent", took, batches)
 	}
 }
@@ -131,26 +129,24 @@ func TestBlockingCallsAtAFollower(t *testing.T) {
 		"others are too large": crowdAtFollower.othersAreTooLarge, "never sent": crowdAtFollower.neverSent,
 		"refused in time": crowdAtFollower.refusedInTime,
 	} {
-		for _, level := range []codec.Level{codec.Level4, codec.Level5} {
-			t.Run(fmt.Sprint(name, ", level ", level), func(t *testing.T) {
-				testbed.Watched(t, func(t *testing.T) {
-					c := crowdAtFollower{level: level}
-					c.slowCluster = startSlowCluster(t, func(cfg *engine.Config) {
-						cfg.IntakeBytesMax, cfg.ForwardBytesMax = 1<<20, 1<<20
-						if cfg.NodeID == 1 {
-							cfg.ProtocolLevel, cfg.ProposalBytesMax = level, leaderBytesMax
-						}
-					})
-					for _, m := range c.costs {
-						m.Cost(0)
+		t.Run(name, func(t *testing.T) {
+			testbed.Watched(t, func(t *testing.T) {
+				var c crowdAtFollower
+				c.slowCluster = startSlowCluster(t, func(cfg *engine.Config) {
+					cfg.IntakeBytesMax, cfg.ForwardBytesMax = 1<<20, 1<<20
+					if cfg.NodeID == 1 {
+						cfg.ProposalBytesMax = leaderBytesMax
 					}
-					for range 60 {
-						c.wantAll(c.together(all(time.Second), all(800)), succeeded)
-					}
-					situation(c)
-					time.Sleep(5 * time.Second)
 				})
+				for _, m := range c.costs {
+					m.Cost(0)
+				}
+				for range 60 {
+					c.wantAll(c.together(all(time.Second), all(800)), succeeded)
+				}
+				situation(c)
+				time.Sleep(5 * time.Second)
 			})
-		}
+		})
 	}
 }

@@ -109,32 +109,28 @@ func TestFollowerPipelines(t *testing.T) {
 // TestPipelineSurvivesTransfers to and from the caller's node, and between the two others, without
 // a failure.
 func TestPipelineSurvivesTransfers(t *testing.T) {
-	for _, level := range []engine.Level{codec.Level1, codec.Level3, codec.Level4} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			testbed.Watched(t, func(t *testing.T) {
-				c := relayCluster(t, func(cfg *engine.Config) { cfg.ProtocolLevel = level })
-				leader, follower := c.Follower()
-				third := c.Nodes[c.Others(leader.NodeID(), follower.NodeID())[0]]
-				s := &stream{t: t, node: follower}
-				for _, next := range []*engine.Raft{third, follower, leader} {
-					transferred := make(chan error, 1)
-					go func() { transferred <- leader.TransferLeadership(t.Context(), next.NodeID()) }()
-					for range 30 {
-						s.write(2)
-						time.Sleep(2 * time.Millisecond)
-					}
-					if err := <-transferred; err != nil {
-						t.Fatal(err)
-					}
-					leader = next
-				}
-				s.succeeds()
-				if batches, _ := c.Cables.Count(follower.NodeID(), codec.MessageForwardBatch); (batches > 0) != (level == codec.Level4) {
-					t.Errorf("%d batches were sent", batches)
-				}
-			})
-		})
-	}
+	testbed.Watched(t, func(t *testing.T) {
+		c := relayCluster(t, nil)
+		leader, follower := c.Follower()
+		third := c.Nodes[c.Others(leader.NodeID(), follower.NodeID())[0]]
+		s := &stream{t: t, node: follower}
+		for _, next := range []*engine.Raft{third, follower, leader} {
+			transferred := make(chan error, 1)
+			go func() { transferred <- leader.TransferLeadership(t.Context(), next.NodeID()) }()
+			for range 30 {
+				s.write(2)
+				time.Sleep(2 * time.Millisecond)
+			}
+			if err := <-transferred; err != nil {
+				t.Fatal(err)
+			}
+			leader = next
+		}
+		s.succeeds()
+		if batches, _ := c.Cables.Count(follower.NodeID(), codec.MessageForwardBatch); batches == 0 {
+			t.Error("no batch was sent")
+		}
+	})
 }
 
 func TestWritesAfterLostOnes(t *testing.T) {

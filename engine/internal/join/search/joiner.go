@@ -349,9 +349,6 @@ func (j *Joiner) exchange(ctx context.Context, address string) (codec.Handshake,
 	if err == nil {
 		m, err = join.ReadMessage(answer)
 	}
-	if err != nil && j.cfg.Learner && from.From != 0 {
-		err = fmt.Errorf("%w; versions before 0.7 don't answer a node with JoinAsLearner", err)
-	}
 	if err != nil {
 		return from, nil, err
 	}
