@@ -64,6 +64,9 @@ const (
 	// not working on them, it sends a [MessageForwardReply] with an unknown outcome. It needs
 	// [Level6].
 	MessageForwardQuery
+	// MessageEpochs tells a peer how far the sender's disk has got, and what the sender remembers of
+	// the peer's. Its data, if any, names voters, 8 bytes each. It needs [Level6].
+	MessageEpochs
 
 	// MessageKindEnd is one past the last kind.
 	MessageKindEnd
@@ -74,7 +77,7 @@ func (k MessageKind) String() string {
 	names := [...]string{"", "vote", "vote-reply", "append", "append-reply", "heartbeat", "heartbeat-reply",
 		"transfer", "transfer-reply", "snapshot", "snapshot-reply", "read", "read-reply", "forward", "forward-reply",
 		"lease", "lease-reply", "committed", "clock", "clock-reply", "withdraw", "member-data",
-		"forward-batch", "forward-batch-reply", "groups", "groups-reply", "forward-query"}
+		"forward-batch", "forward-batch-reply", "groups", "groups-reply", "forward-query", "epochs"}
 	if k == 0 || k >= MessageKindEnd {
 		return fmt.Sprintf("MessageKind(%d)", uint8(k))
 	}
@@ -133,7 +136,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 		return bodySize > DataHeaderSize
 	case MessageMemberData:
 		return bodySize > DataHeaderSize && bodySize <= DataHeaderSize+MemberDataBytesMax
-	case MessageForwardReply:
+	case MessageForwardReply, MessageEpochs:
 		return bodySize == 0 || bodySize > DataHeaderSize
 	}
 	return bodySize == 0
@@ -170,6 +173,7 @@ func (k MessageKind) allowsBody(bodySize int) bool {
 //	groups      -               -                            -           token   -
 //	   reply    -               -                            highest ID  echoed  -
 //	query       -               -                            position    those of the forward or batch
+//	epochs      first epoch     newest membership's ID       -           own     the receiver's
 //
 //	-           unused
 //	position    number of entries whose outcomes were in earlier parts of the reply
@@ -292,7 +296,7 @@ func (m *Message) valid() bool {
 	switch m.Kind {
 	case MessageVote, MessageAppend, MessageHeartbeat, MessageTransfer, MessageSnapshot, MessageRead, MessageForward,
 		MessageLease, MessageCommitted, MessageClock, MessageWithdraw, MessageMemberData, MessageForwardBatch, MessageGroups,
-		MessageForwardQuery:
+		MessageForwardQuery, MessageEpochs:
 		return m.Status == StatusNone
 	case MessageClockReply, MessageGroupsReply:
 		return m.Status == StatusOK

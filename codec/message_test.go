@@ -56,8 +56,8 @@ func TestSamplesAreComplete(t *testing.T) {
 			}
 		}
 	}
-	if frames == 0 || len(data) != 6 {
-		t.Errorf("%d samples with a frame, data in %v; want some, and six kinds", frames, data)
+	if frames == 0 || len(data) != 7 {
+		t.Errorf("%d samples with a frame, data in %v; want some, and seven kinds", frames, data)
 	}
 }
 
@@ -209,7 +209,7 @@ func takesBody(kind MessageKind) (none, frame, data bool) {
 		return true, true, false
 	case MessageSnapshot, MessageForward, MessageMemberData, MessageForwardBatch, MessageForwardBatchReply:
 		return false, false, true
-	case MessageForwardReply:
+	case MessageForwardReply, MessageEpochs:
 		return true, false, true
 	}
 	return true, false, false
@@ -252,6 +252,7 @@ var statusesByKind = map[MessageKind]string{
 	MessageWithdraw:          "none",
 	MessageGroups:            "none",
 	MessageForwardQuery:      "none",
+	MessageEpochs:            "none",
 	MessageGroupsReply:       "ok",
 	MessageMemberData:        "none",
 	MessageForwardBatch:      "none",
@@ -352,7 +353,7 @@ func TestLaneByKind(t *testing.T) {
 		MessageLease: LaneControl, MessageLeaseReply: LaneControl, MessageCommitted: LaneControl,
 		MessageClock: LaneControl, MessageClockReply: LaneControl, MessageWithdraw: LaneAppend, MessageMemberData: LaneAppend,
 		MessageForwardBatch: LaneAppend, MessageForwardBatchReply: LaneAppend,
-		MessageGroups: LaneControl, MessageGroupsReply: LaneControl, MessageForwardQuery: LaneAppend,
+		MessageGroups: LaneControl, MessageGroupsReply: LaneControl, MessageForwardQuery: LaneAppend, MessageEpochs: LaneControl,
 	}
 	for kind := MessageVote; kind < MessageKindEnd; kind++ {
 		if kind.Lane() != want[kind] {
@@ -374,7 +375,7 @@ func TestMessageNames(t *testing.T) {
 		MessageClock: "clock", MessageWithdraw: "withdraw", MessageMemberData: "member-data",
 		MessageForwardBatch: "forward-batch", MessageForwardBatchReply: "forward-batch-reply",
 		MessageGroups: "groups", MessageGroupsReply: "groups-reply", MessageForwardQuery: "forward-query",
-		MessageKindEnd: "MessageKind(27)",
+		MessageEpochs: "epochs", MessageKindEnd: "MessageKind(28)",
 	} {
 		if kind.String() != want {
 			t.Errorf("kind %d prints as %q, want %q", uint8(kind), kind, want)

@@ -136,6 +136,8 @@ func sampleMessages(t testing.TB) []named[Packet] {
 		{"groups", of(all(MessageGroups, StatusNone))},
 		{"groups reply", of(all(MessageGroupsReply, StatusOK))},
 		{"forward query", of(all(MessageForwardQuery, StatusNone))},
+		{"epochs", of(all(MessageEpochs, StatusNone))},
+		{"epochs with voters", data(MessageEpochs, StatusNone, "\x01\x00\x00\x00\x00\x00\x00\x00")},
 		{"withdraw", of(all(MessageWithdraw, StatusNone))},
 		{"member data", data(MessageMemberData, StatusNone, "http://10.0.0.1:8001")},
 		{"forward batch", data(MessageForwardBatch, StatusNone, "a batch")},

@@ -267,7 +267,10 @@ func TestConsensusConfig(t *testing.T) {
 	if again := cfg.consensus(theGroup); got.Life == again.Life {
 		t.Errorf("two lives are both named %d", got.Life)
 	}
-	if got.Life = 0; got != want {
+	if age := time.Since(time.UnixMilli(got.StartMillis)); age < 0 || age > time.Hour || got.TermStep < 1 || got.TermStep > consensus.TermStepMax {
+		t.Errorf("the terms begin at %d, with steps of %d", got.StartMillis, got.TermStep)
+	}
+	if got.Life, got.StartMillis, got.TermStep = 0, 0, 0; got != want {
 		t.Errorf("by default %+v, want %+v", got, want)
 	}
 	cfg.DiskStallTimeout, cfg.NoLeaderRestore, cfg.AllowLogReversion = -1, true, true
@@ -275,7 +278,7 @@ func TestConsensusConfig(t *testing.T) {
 	want.DiskStallTimeout, want.RestoreLeader, want.AllowLogReversion, want.Switches = 0, false, true, cfg.Switches
 	cfg.LeaseReads, cfg.ClockDriftMax, want.LeaseReads, want.ClockDriftMax = true, 7, true, 7
 	got = cfg.consensus(theGroup)
-	if got.Life = 0; got != want {
+	if got.Life, got.StartMillis, got.TermStep = 0, 0, 0; got != want {
 		t.Errorf("with everything changed %+v, want %+v", got, want)
 	}
 	if again, other := cfg.consensus(2), cfg.consensus(3); again.Group != 2 || again.Seed != cfg.consensus(2).Seed || again.Seed == want.Seed || again.Seed == other.Seed {

@@ -10,7 +10,7 @@ import (
 // or a peer has reported a committed entry that it lacks. It votes only for a node that has the
 // entries, and can't be elected itself. On a restored [Host], each group has its own floor.
 type Floor struct {
-	// Entry is the last entry that may be missing. It is zero while too few voters have reported
+	// Entry is the last entry that may be missing. It is zero until all voters have reported
 	// where their logs end, and the node then counts in no quorum.
 	Entry LogID
 	// Last is the last entry that the node has.

@@ -71,8 +71,7 @@ type Office struct {
 	LeaderHeard bool
 	Voter       bool // this node is a voter of the effective membership
 	// Established means that this leader has committed its first entry: a write quorum has
-	// acknowledged it, and it knows every entry committed before. A leader that resumes after a
-	// restart appends a first entry, too.
+	// acknowledged it, and it knows every entry committed before.
 	Established bool
 	// Blocked means that this leader accepts no proposals, because it is transferring its
 	// leadership to Transferee or, if that is 0, is no longer a voter. While a Transferee catches
@@ -82,7 +81,7 @@ type Office struct {
 	Switches   Switches
 	// QuorumAge is the age of the leader's lease: the time since it sent the newest message that a
 	// write quorum, itself included, has acknowledged. Before the first such acknowledgement, it is
-	// the time since the leader was elected or resumed. 0 on other nodes.
+	// the time since the leader was elected. 0 on other nodes.
 	QuorumAge time.Duration
 }
 

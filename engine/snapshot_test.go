@@ -155,15 +155,14 @@ func testPiecesOfAStaleLeaderAreRefused(t *testing.T) {
 	}
 }
 
-// TestRestoreAcrossARestart: the log of a cleanly closed leader, which resumes under its old leader
-// ID, has the beginning of a state. The rest never comes.
+// TestRestoreAcrossARestart: the log of a cleanly closed leader, which is elected again, has the
+// beginning of a state. The rest never comes.
 func TestRestoreAcrossARestart(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: testbed.ManualSnapshots})
 		c := testbed.Start(t, o)
 		c.Propose("old")
 		node := c.Nodes[1]
-		leader := node.Metrics().Vote.Leader
 		e := snapshots.Entry{Step: snapshots.StepBegin, Token: snapshots.Token{1}}
 		if err := node.SubmitRestore(t.Context(), e); err != nil {
 			t.Fatal(err)
@@ -171,9 +170,6 @@ func TestRestoreAcrossARestart(t *testing.T) {
 		c.Close(1)
 		c.Open(1)
 		c.Propose("new")
-		if m := c.Nodes[1].Metrics(); m.Role != consensus.Leader || m.Vote.Leader != leader {
-			t.Fatalf("leads under %v, want %v", m.Vote, leader)
-		}
 		c.Snapshot(1) // it was given up
 		c.WantStates("old", "new")
 	})

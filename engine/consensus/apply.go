@@ -61,12 +61,6 @@ func applyOf(m *codec.Message) ApplyState {
 	return ApplyState(m.Commit)
 }
 
-// readyToResume reports whether this node asks to resume its leadership now. If others could have
-// been elected meanwhile, its state machine must be current first.
-func (c *Core) readyToResume() bool {
-	return c.resume && (c.apply == ApplyCurrent || !c.othersCanLead())
-}
-
 // othersCanLead reports whether another member is a voter and no witness.
 func (c *Core) othersCanLead() bool {
 	for i := range c.members.voter {

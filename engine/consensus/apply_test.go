@@ -124,12 +124,11 @@ func TestSuccessorIsCurrent(t *testing.T) {
 	}
 }
 
-// A cleanly closed leader asks to resume only once its state machine is current, and campaigns
+// A former leader campaigns early only once its state machine is current, and campaigns
 // later than others if that takes long. An only voter does not wait.
-func TestLeaderResumesWhenItsStateMachineIsReady(t *testing.T) {
+func TestFormerLeaderCampaignsWhenItsStateMachineIsReady(t *testing.T) {
 	for _, voters := range []int{1, 3} {
 		st := logOf(won(1, 1), testMembership(one, voters), by(1, 1))
-		st.CleanClose = true
 		cfg := testConfig(1)
 		cfg.RestoreLeader = true
 		c, err := New(cfg, st, 0)
@@ -139,7 +138,7 @@ func TestLeaderResumesWhenItsStateMachineIsReady(t *testing.T) {
 		l := &testCore{t: t, c: c, node: 1}
 		l.step(Input{Kind: InputApply, Apply: ApplyStalled})
 		out := l.step(Input{Kind: InputTick})
-		want(t, "leads at once", c.role == Leader, voters == 1)
+		want(t, "campaigns at once", c.role == Candidate, voters == 1)
 		if voters == 1 {
 			continue
 		}
@@ -148,9 +147,8 @@ func TestLeaderResumesWhenItsStateMachineIsReady(t *testing.T) {
 		l.step(Input{Kind: InputApply, Apply: ApplyCurrent})
 		l.now = l.out.Deadline
 		want(t, "questions when it is ready", len(l.step(Input{Kind: InputTick}).Now), 2)
-		l.hear(2, knows(won(1, 1), at(1, 1, 2)))
-		l.hear(3, knows(won(1, 1), at(1, 1, 2)))
-		want(t, "leads", c.role, Leader)
+		l.hear(2, wouldGrant(asked(2, 1)))
+		want(t, "campaigns", c.role, Candidate)
 	}
 }
 

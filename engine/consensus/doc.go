@@ -78,7 +78,7 @@
 //	heartbeat.go, probe.go, progress.go, window.go   heartbeats, finding the match, a peer's progress and window
 //	commit.go, quorum.go, quorum_proof.go            counting (3.6.2), quorum systems, checking that quorums intersect
 //	initialize.go, change.go, witness.go             the first membership, changes (4), members without entries
-//	transfer.go, restore.go, switches.go             transferring leadership (3.10), resuming it, runtime switches
+//	transfer.go, restore.go, switches.go             transferring leadership (3.10), returning after a start, runtime switches
 //	apply.go                 leaders whose state machine is behind
 //	floor.go, superseded.go                          disks restored from an older copy, members that return, clusters recovered twice
 //	log.go, frames.go        the log without its bytes; ring.go: a queue

@@ -309,33 +309,3 @@ func TestGrantEndsTheLease(t *testing.T) {
 	want(t, "by transfer", l.only(out.AfterFlush).Status, codec.StatusOK)
 	want(t, "another one", l.only(l.voteRequest(asked(4, 2), first).AfterFlush).Status, codec.StatusOK)
 }
-
-// A resumed leader ignores answers to an earlier life under the same vote: they neither extend nor
-// end its leadership.
-func TestAnswersToAnEarlierLifeCountForNothing(t *testing.T) {
-	cfg, st := testConfig(1), logOf(won(3, 1), testMembership(one, 3), by(3, 1))
-	cfg.RestoreLeader, st.CleanClose = true, true
-	c, err := New(cfg, st, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &testCore{t: t, c: c, node: 1}
-	l.step(Input{Kind: InputTick})
-	l.hear(2, knows(won(3, 1), at(3, 1, 2)))
-	l.hear(3, knows(won(3, 1), at(3, 1, 2)))
-	want(t, "role", l.c.role, Leader)
-	base := l.c.lead.base
-	l.now = l.now.Add(ms)
-	answer := codec.Message{Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Vote: l.c.vote, Stamp: int64(l.now), Stream: 4}
-	l.hear(2, answer)
-	want(t, "last answer", l.peer(2).LastAnswer, 0)
-	answer.Status, answer.Vote = codec.StatusRefused, asked(9, 3)
-	l.hear(2, answer)
-	want(t, "role", l.c.role, Leader)
-	answer.Status, answer.Vote, answer.Stream = codec.StatusOK, l.c.vote, base
-	l.hear(2, answer)
-	want(t, "last answer", l.peer(2).LastAnswer, l.now)
-	answer.Status, answer.Vote = codec.StatusRefused, asked(9, 3)
-	l.hear(2, answer)
-	want(t, "role", l.c.role, Follower)
-}

@@ -72,24 +72,6 @@ func TestNoTransferWithoutAnEntryKnownAsCommitted(t *testing.T) {
 	want(t, "answer", l.only(out.Now).Status, codec.StatusRefused)
 }
 
-func TestNoResumeWithoutAnEntryKnownAsCommitted(t *testing.T) {
-	t.Parallel()
-	for entry, role := range map[codec.LogID]Role{lostEntry: Follower, at(6, 1, 2): Leader} {
-		cfg, st := testConfig(1), logOf(won(6, 1), testMembership(one, 3), by(6, 1))
-		cfg.RestoreLeader, st.CleanClose = true, true
-		c, err := New(cfg, st, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		l := &testCore{t: t, c: c, node: 1}
-		l.wait(0)
-		l.step(Input{Kind: InputCommitted, Log: entry})
-		l.hear(2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: won(6, 1), Log: l.last(), PreVote: true})
-		l.wait(cfg.ElectionTimeoutMin / 2)
-		want(t, "role after it was told of "+entry.String(), c.role, role)
-	}
-}
-
 // A learner with the entry campaigns only after it has refused a request, so the node must go on
 // asking. It raises no term by that, and can win again once the entry is given up.
 func TestNodeWithoutACommittedEntryStillAsks(t *testing.T) {
@@ -181,24 +163,6 @@ func TestHeartbeatCanContradict(t *testing.T) {
 	want(t, "another entry", l.c.Contradicts(&m), true)
 	m.Log = l.last()
 	want(t, "the same entry", l.c.Contradicts(&m), false)
-}
-
-func TestNoResumeByANodeThatCountsInNoQuorum(t *testing.T) {
-	t.Parallel()
-	for floor, role := range map[codec.LogID]Role{MoreThanAny: Follower, {}: Leader} {
-		cfg, st := testConfig(1), logOf(won(6, 1), testMembership(one, 3), by(6, 1))
-		cfg.RestoreLeader, st.CleanClose = true, true
-		c, err := New(cfg, st, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		l, voter := &testCore{t: t, c: c, node: 1}, shortLog(t)
-		voter.step(Input{Kind: InputWentBack, Log: floor})
-		request := l.only(to(l.wait(0).Now, 3, codec.MessageVote))
-		l.hear(3, voter.only(voter.hear(1, request).Now))
-		l.wait(cfg.ElectionTimeoutMin / 2)
-		want(t, "role beside a voter with the floor "+floor.String(), c.role, role)
-	}
 }
 
 // With one leader per term, a node follows the winner even if it has voted for a greater node ID.

@@ -150,7 +150,7 @@ func TestDispatchTables(t *testing.T) {
 			codec.MessageSnapshot, codec.MessageSnapshotReply, codec.MessageForward, codec.MessageForwardReply,
 			codec.MessageLease, codec.MessageLeaseReply, codec.MessageCommitted, codec.MessageClock, codec.MessageClockReply,
 			codec.MessageWithdraw, codec.MessageMemberData, codec.MessageForwardBatch, codec.MessageForwardBatchReply,
-			codec.MessageGroups, codec.MessageGroupsReply, codec.MessageForwardQuery,
+			codec.MessageGroups, codec.MessageGroupsReply, codec.MessageForwardQuery, codec.MessageEpochs,
 		} {
 			emptyMessages[cell{role, uint8(kind)}] = true
 		}

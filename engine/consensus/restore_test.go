@@ -1,13 +1,15 @@
 package consensus
 
 import (
+	"math"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/origin"
 )
 
-// A leader that removed itself before a clean close does not resume, since it is no longer a voter.
-func TestRemovedLeaderDoesNotResume(t *testing.T) {
+// A leader that removed itself does not campaign early, since it is no longer a voter.
+func TestRemovedLeaderDoesNotCampaign(t *testing.T) {
 	for _, removed := range []bool{true, false} {
 		rest := testMembership(one, 3)
 		if removed {
@@ -16,7 +18,7 @@ func TestRemovedLeaderDoesNotResume(t *testing.T) {
 		st := logOf(won(1, 1), testMembership(one, 3), by(1, 1))
 		st.Frames[1].Kind = codec.EntryMembership
 		st.Memberships = append(st.Memberships, codec.MembershipRecord{ID: at(1, 1, 2), Membership: *rest})
-		st.Commit, st.CleanClose = 2, true
+		st.Commit = 2
 		cfg := testConfig(1)
 		cfg.RestoreLeader = true
 		c, err := New(cfg, st, 0)
@@ -25,54 +27,76 @@ func TestRemovedLeaderDoesNotResume(t *testing.T) {
 		}
 		l := &testCore{t: t, c: c, node: 1}
 		want(t, "questions", len(l.step(Input{Kind: InputTick}).Now) > 0, !removed)
-		l.hear(2, knows(won(1, 1), at(1, 1, 2)))
-		out := l.hear(3, knows(won(1, 1), at(1, 1, 2)))
-		want(t, "leads", c.role == Leader, !removed)
-		want(t, "writes", out.Write.Seq != 0, !removed)
 	}
 }
 
-// knows returns a voter's answer to the question whether a leadership may be resumed.
-func knows(vote codec.Vote, last codec.LogID) codec.Message {
-	return codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, PreVote: true, Vote: vote, Log: last}
+// wouldGrant returns a voter's consent to a pre-vote.
+func wouldGrant(vote codec.Vote) codec.Message {
+	return codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusOK, PreVote: true, Vote: vote}
 }
 
-// A leader whose directory was restored from an older copy was closed cleanly too. It asks before
-// it resumes, and does not resume if a voter has later entries of that leadership or a greater
-// vote.
-func TestLeaderResumesOnlyWhereNothingCameLater(t *testing.T) {
-	for name, x := range map[string]struct {
-		answer codec.Message
-		leads  bool
+// formerLeader starts node 1 of three, which led term 6 when it stopped.
+func formerLeader(t *testing.T, adjust func(*Config)) *testCore {
+	cfg := testConfig(1)
+	cfg.RestoreLeader = true
+	adjust(&cfg)
+	c, err := New(cfg, logOf(won(6, 1), testMembership(one, 3), by(6, 1)), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &testCore{t: t, c: c, node: 1}
+}
+
+// A former leader asks again and again, since its first requests are often lost. It then needs an
+// election like any other node, and none while it is known to lack an entry.
+func TestFormerLeaderCampaignsAtOnce(t *testing.T) {
+	for entry, role := range map[codec.LogID]Role{lostEntry: Follower, at(6, 1, 2): Candidate} {
+		l := formerLeader(t, func(*Config) {})
+		want(t, "questions at the start", len(l.wait(0).Now), 2)
+		want(t, "questions soon after", len(l.wait(l.c.cfg.HeartbeatInterval/8).Now), 2)
+		want(t, "a voter counts as silent", l.c.IgnoresVotes(2), false)
+		l.step(Input{Kind: InputCommitted, Log: entry})
+		l.hear(2, wouldGrant(asked(7, 1)))
+		want(t, "role after it was told of "+entry.String(), l.c.role, role)
+	}
+}
+
+// Terms follow the clock, but rise whatever it shows. No clock uses them up, or takes them into the
+// next era, which belongs to a recovery.
+func TestTermsWithAnyClock(t *testing.T) {
+	const now, year = 1_800_000_000_000, 365 * 24 * 3600 * 1000
+	for _, c := range []struct {
+		name       string
+		seen, want codec.Term
+		millis     int64
 	}{
-		"nothing came later":          {knows(won(1, 1), at(1, 1, 2)), true},
-		"the voter has less":          {knows(won(1, 1), first), true},
-		"the voter has more":          {knows(won(1, 1), at(1, 1, 3)), false},
-		"another one was voted for":   {knows(asked(2, 3), at(1, 1, 2)), false},
-		"another one led since":       {knows(won(2, 3), at(2, 3, 3)), false},
-		"a voter that never heard it": {codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusOK, PreVote: true, Vote: asked(1, 1), Log: first}, true},
+		{"a right clock", 6, now + 5, now},
+		{"terms ahead of the clock", now + year, now + year + 5, now},
+		{"1970", now, now + 5, 0},
+		{"before 1970", 6, 11, -year},
+		{"the end of time", 6, origin.EraTerms/4*3 + 5, math.MaxInt64},
+		{"after a recovery", origin.EraTerms + 6, origin.EraTerms + now + 5, now},
 	} {
-		t.Run(name, func(t *testing.T) {
-			st := logOf(won(1, 1), testMembership(one, 3), by(1, 1))
-			st.CleanClose = true
-			cfg := testConfig(1)
-			cfg.RestoreLeader = true
-			c, err := New(cfg, st, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			l := &testCore{t: t, c: c, node: 1}
-			l.step(Input{Kind: InputTick})
-			want(t, "leads before any answer", c.role == Leader, false)
-			l.hear(2, x.answer)
-			want(t, "leads while the last voter may know more", c.role == Leader, false)
-			l.wait(cfg.ElectionTimeoutMin / 2)
-			want(t, "leads", c.role == Leader, x.leads)
-			if !x.leads {
-				l.hear(3, knows(won(1, 1), at(1, 1, 2)))
-				want(t, "leads later", c.role == Leader, false)
-			}
-		})
+		cfg := Config{StartMillis: c.millis, TermStep: 5}
+		want(t, c.name, cfg.termAbove(c.seen), c.want)
+	}
+	l := formerLeader(t, func(cfg *Config) { cfg.StartMillis, cfg.TermStep = now, 5 })
+	want(t, "the first request", l.only(to(l.wait(0).Now, 2, codec.MessageVote)).Vote, asked(now+5, 1))
+}
+
+// Until a node has heard the other voters, a deposed leader can't commit or read with its answers.
+func TestHeldAnswersHelpNoLeader(t *testing.T) {
+	for _, held := range []bool{true, false} {
+		c, err := New(testConfig(2), logOf(won(6, 1), testMembership(one, 3), by(6, 1)), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := &testCore{t: t, c: c, node: 2}
+		c.HoldAnswers(held)
+		probe := codec.Message{Kind: codec.MessageAppend, Vote: won(6, 1), Log: at(6, 1, 2), Commit: 1, Stamp: 9}
+		reply := l.only(l.hear(1, probe).Now)
+		want(t, "acknowledges the uncommitted entry", reply.Log == at(6, 1, 2), !held)
+		want(t, "confirms the leadership", reply.Stamp != 0, !held)
 	}
 }
 

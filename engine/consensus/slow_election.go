@@ -45,7 +45,7 @@ func (c *Core) noteLateGrant(m *codec.Message) {
 	isGrant := m.Status == codec.StatusOK && !m.PreVote && m.Vote.Leader.Node == c.cfg.Node
 	givenUp := m.Vote.Leader != c.vote.Leader
 	// The grant returns the stamp of the request, which is when that campaign began.
-	ofThisLife := m.Stamp != stampOfNoQuorum && Instant(m.Stamp) <= c.election.began
+	ofThisLife := Instant(m.Stamp) <= c.election.began
 	if isGrant && givenUp && ofThisLife {
 		c.noteElectionTime(Instant(m.Stamp))
 	}

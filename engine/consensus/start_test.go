@@ -2,11 +2,13 @@ package consensus
 
 import (
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 )
 
-// An only voter that can't resume campaigns early, unless the full timeout protects something.
+// An only voter campaigns early, unless the full timeout protects something. One that others could
+// find waits for them to dial.
 func TestOnlyVoterStartsEarly(t *testing.T) {
 	alone, learners, joint := testMembership(several, 1), testMembership(several, 3), testMembership(several, 3)
 	learners.Configs = alone.Configs
@@ -14,6 +16,7 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 	own := won(1, 1)
 	crashed := func(m *codec.Membership) codec.LogState { return logOf(own, m, own.Leader) }
 	later := codec.LogID{Leader: own.Leader, Index: 9}
+	const soon, redial = testTimeout / 10, testTimeout / 3
 	withSnapshot := func(st codec.LogState, m *codec.Membership) codec.LogState {
 		st.Snapshot = codec.LogBase{ID: later, Membership: codec.MembershipRecord{ID: later, Membership: *m}}
 		return st
@@ -21,24 +24,24 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 	for name, test := range map[string]struct {
 		st     codec.LogState
 		adjust func(*Config)
-		early  bool
+		after  time.Duration // 0 for a full timeout, or -1 for at once
 	}{
-		"crashed as leader":         {st: crashed(alone), early: true},
-		"crashed as candidate":      {st: logOf(asked(1, 1), alone), early: true},
-		"crashed before its vote":   {st: logOf(codec.Vote{}, alone), early: true},
-		"with learners":             {st: crashed(learners)},
-		"within reach of peers":     {st: crashed(alone), adjust: func(c *Config) { c.Unreachable = false }},
-		"alone by its snapshot":     {st: withSnapshot(crashed(joint), alone), early: true},
+		"crashed as leader":         {st: crashed(alone), after: -1},
+		"crashed as candidate":      {st: logOf(asked(1, 1), alone), after: soon},
+		"crashed before its vote":   {st: logOf(codec.Vote{}, alone), after: soon},
+		"with learners":             {st: crashed(learners), after: redial},
+		"within reach of peers":     {st: crashed(alone), adjust: func(c *Config) { c.Unreachable = false }, after: redial},
+		"alone by its snapshot":     {st: withSnapshot(crashed(joint), alone), after: soon},
 		"not alone by its snapshot": {st: withSnapshot(crashed(alone), joint)},
 		"joint with other voters":   {st: crashed(joint)},
 		"owes a lease":              {st: logOf(won(1, 2), alone, won(1, 2).Leader)},
 		"lacks a committed entry":   {st: crashed(alone), adjust: func(c *Config) { c.Committed = later }},
 		"restored from an old copy": {st: crashed(alone), adjust: func(c *Config) { c.Floor = MoreThanAny }},
 		"without RestoreLeader":     {st: crashed(alone), adjust: func(c *Config) { c.RestoreLeader = false }},
-		"with elections on request": {st: crashed(alone), adjust: func(c *Config) { c.Switches.NoElections = true }},
+		"with elections on request": {st: logOf(asked(1, 1), alone), adjust: func(c *Config) { c.Switches.NoElections = true }},
 	} {
 		cfg := testConfig(1)
-		cfg.RestoreLeader, cfg.Unreachable = true, true
+		cfg.RestoreLeader, cfg.Unreachable, cfg.RedialWait = true, true, redial
 		if test.adjust != nil {
 			test.adjust(&cfg)
 		}
@@ -48,12 +51,15 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 		}
 		var out Output
 		c.Step(0, &Input{Kind: InputTick}, &out)
-		if !test.early {
+		if test.after == 0 {
 			want(t, name+": waits a full timeout", out.Deadline >= Instant(testTimeout), true)
 			continue
 		}
-		want(t, name+": deadline", out.Deadline, Instant(testTimeout/10))
-		c.Step(out.Deadline, &Input{Kind: InputTick}, &out)
+		if test.after > 0 {
+			want(t, name+": role at the start", c.role, Follower)
+			want(t, name+": deadline", out.Deadline, Instant(test.after))
+			c.Step(out.Deadline, &Input{Kind: InputTick}, &out)
+		}
 		want(t, name+": role before its vote is durable", c.role, Candidate)
 		c.Step(c.now, &Input{Kind: InputFlushed, Seq: out.Write.Seq}, &out)
 		want(t, name+": role", c.role, Leader)

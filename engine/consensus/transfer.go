@@ -203,7 +203,7 @@ func (c *Core) nextLeader() *progress {
 
 // Successors returns the next leaders of a leader that is about to be closed, nil if the responding
 // nodes can't elect one without it, as in a group of two. A leader that is closed then and soon
-// reopened may resume its leadership ([Config.RestoreLeader]).
+// reopened campaigns at once ([Config.RestoreLeader]).
 func (c *Core) Successors() []codec.NodeID {
 	if c.role != Leader {
 		return nil

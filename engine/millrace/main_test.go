@@ -232,8 +232,12 @@ var (
 // golden replaces the parts of an output that differ between runs.
 func golden(dir, text string) string {
 	text = dates.ReplaceAllString(addresses.ReplaceAllString(text, "ADDRESS"), "$1 DATE")
+	text = terms.ReplaceAllString(text, "${1}1")
 	return strings.ReplaceAll(text, dir+string(filepath.Separator), "")
 }
+
+// terms matches a term that comes from the clock.
+var terms = regexp.MustCompile(`(T|"term":)\d{13}`)
 
 func wants(t *testing.T, got, want string) {
 	t.Helper()
@@ -295,7 +299,7 @@ export
 `)
 	out, _ = millrace(t, 0, "dump", data, "--json", "--from", "5", "--to", "7")
 	_, entries, _ := strings.Cut(out, "\n")
-	wants(t, strings.ReplaceAll(entries, id, "0"), `{"index":5,"term":1,"leader":1,"kind":"normal","committed":true,"text":"zwei\nZeilen"}
+	wants(t, strings.ReplaceAll(golden(dir, entries), id, "0"), `{"index":5,"term":1,"leader":1,"kind":"normal","committed":true,"text":"zwei\nZeilen"}
 {"index":6,"term":1,"leader":1,"kind":"session","committed":true,"session":{"id":0,"op":"register"}}
 {"index":7,"term":1,"leader":1,"kind":"session","committed":true,"session":{"id":0,"op":"command","serial":1},"base64":"/wA="}
 `)
@@ -303,7 +307,7 @@ export
 	if !strings.HasSuffix(out, "  7a7765690a5a65696c656e\n") {
 		t.Errorf("in hex digits, it prints %q", out)
 	}
-	if out, _ = millrace(t, 0, "dump", export, "--json"); !strings.HasPrefix(out, `{"snapshot":{"index":5,"term":1,"leader":1,`) {
+	if out, _ = millrace(t, 0, "dump", export, "--json"); !strings.HasPrefix(golden(dir, out), `{"snapshot":{"index":5,"term":1,"leader":1,`) {
 		t.Errorf("of an export, it prints %q", out)
 	}
 	var described description
@@ -359,15 +363,21 @@ func TestRecoverFromTheMostComplete(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	data := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
-	for _, d := range []struct {
-		cluster, dir string
-		entries      int
-	}{
-		{"kv", data("old", "1"), 1}, {"kv", data("old", "2"), 5}, {"users", data("old", "3"), 9},
-		{"kv", data("backup"), 1}, {"kv2", data("backup", "1"), 5}, // as cp -a kv-data/1 backup does, if backup exists
-	} {
-		closed(t, write(t, d.cluster, d.dir, make([]string, d.entries)...))
+	closed(t, write(t, "kv", data("old", "1"), "a"))
+	closed(t, write(t, "users", data("old", "3"), make([]string, 9)...))
+	for _, to := range []string{data("old", "2"), data("backup")} {
+		if err := os.CopyFS(to, os.DirFS(data("old", "1"))); err != nil {
+			t.Fatal(err)
+		}
 	}
+	node, _ := open(t, engine.Config{NodeID: 1, ClusterID: "kv", Dir: data("old", "2"), Listen: "127.0.0.1:0"})
+	leads(t, node)
+	if _, err := node.Propose(t.Context(), []byte("b")); err != nil {
+		t.Fatal(err)
+	}
+	closed(t, node)
+	// As cp -a kv-data/1 backup does, if backup exists.
+	millrace(t, 0, "recover", data("old", "2"), data("backup", "1"), "--cluster", "kv2", "--address", "127.0.0.1:7001")
 	for i, c := range []struct {
 		from, want string
 		more       []string

@@ -47,10 +47,8 @@ type entryTimes struct {
 
 	jumped  map[codec.NodeID]bool // nodes whose clocks have ever jumped
 	outages int64
-	// awaited says that no time was written since the last outage. resumed is the number of resumed
-	// leaderships before that outage.
+	// awaited says that no time was written since the last outage.
 	awaited bool
-	resumed int
 }
 
 // nodeTime is the part of [entryTimes] for one life of a node.
@@ -103,7 +101,7 @@ func (n *node) beginTime() (entryTime bool) {
 		own.offset = []int64{-hour, -month}[n.lot(2)%2]
 	case fault == clocksOutage && hasTime && alone && t.outages < 3:
 		t.outages++
-		t.awaited, t.resumed = true, s.counts[CountRestores]
+		t.awaited = true
 	}
 	uniform := s.trial != nil || mix(s.seed, 0x71f)%2 == 0
 	own.asked = s.shape.tick > 0 && (uniform || n.lot(3)%2 == 0)
@@ -223,9 +221,7 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 	if leap := millis - max(s.timeOfDay(), t.newest); leap >= leapMin && !mayLeap {
 		s.violate("node %d makes the time leap by %d ms on the word of its clock", n.id, leap)
 	}
-	// A resumed leader may pass on a time from before the outage, which followers take for a recent
-	// one.
-	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && t.resumed == s.counts[CountRestores] && !unanswered {
+	if lag := s.timeOfDay() - millis; t.awaited && lag >= leapMin && !unanswered {
 		s.violate("after an outage, node %d writes a time that is %d ms behind all clocks", n.id, lag)
 	}
 	led := time.Duration(n.now - own.electedAt).Milliseconds()

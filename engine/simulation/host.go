@@ -281,6 +281,7 @@ func (h *host) connect() {
 		h.queueLimits = shared.NewLimits(intakeBytesMax, h.s.shape.receiveBytes, unappliedBytesMax, forwardBytesMax)
 	}
 	h.network = shared.NewNetwork(&wire{h: h})
+	h.network.Stray = func(p *codec.Packet) { shared.NoteEpochs(h.registry, p) }
 	if err := h.network.Start(codec.Link{}); err != nil {
 		h.s.violate("node %d: %v", h.id, err)
 	}

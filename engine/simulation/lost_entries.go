@@ -12,8 +12,8 @@ import (
 // have the entry that was acknowledged.
 
 // loseAcknowledged runs one of three cases at the end of a run, then one with an entry that is not
-// committed, one with a restored leader, and one with a group that opens late.
-// Some runs give up a log on purpose instead.
+// committed, one with a restored leader, one after a power cut, and one with a group that opens
+// late. Some runs give up a log on purpose instead.
 func (s *run) loseAcknowledged() {
 	if s.trial != nil || slices.Contains(s.opts.Without, ClassSetBack) {
 		return
@@ -42,6 +42,9 @@ func (s *run) loseAcknowledged() {
 	}
 	if !s.over() && s.settled() {
 		s.restoreLeaderBesideLaggards()
+	}
+	if !s.over() && s.settled() {
+		s.restoreAfterPowerCut()
 	}
 	if !s.over() && s.settled() {
 		s.openAfterHostWasTold()
@@ -220,6 +223,76 @@ func (s *run) restoreLeaderBesideLaggards() {
 	s.keeps(entry, "the leader was restored from a copy that lacks it, and was told that it is committed")
 }
 
+// restoreAfterPowerCut commits an entry with as few followers as possible. All nodes then lose their
+// power, so the leader stores nothing about that, and those followers are restored.
+//
+// If the leader returns with the others, they must wait for its answer. If it returns late, the copies
+// are a few epochs old: the laggards can prove that, and every restored node must wait for it.
+func (s *run) restoreAfterPowerCut() {
+	l, followers, m := s.restorable()
+	if l == nil || m.RequiredLevel() < codec.Level6 {
+		return
+	}
+	holders, laggards := s.splitAtQuorum(l, followers, m)
+	if len(laggards) == 0 {
+		return
+	}
+	restored, r := holders[1:], s.faults.rolls[ClassSetBack]
+	returnsLate := r.IntN(2) == 0
+	for _, n := range restored {
+		n.image = nil
+		n.takeImage()
+	}
+	if returnsLate && !s.outliveImages(restored, followers[len(restored):]) {
+		return
+	}
+	s.cutBetween(holders, laggards, 1)
+	entry, ok := s.writeTo(l, restored)
+	s.cutBetween(holders, laggards, -1)
+	if !ok {
+		return
+	}
+	running := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return !n.up })
+	for _, n := range running {
+		n.crash(r, false)
+	}
+	for _, n := range restored {
+		n.restoreWithLoss()
+	}
+	l.restoreLeader = false // or it would be elected before any other node campaigns
+	for _, n := range running {
+		if n != l {
+			n.start()
+		}
+	}
+	if returnsLate {
+		s.within(10*s.shape.timeout, func() bool { return s.leadsWithout(entry) != nil })
+	}
+	l.start()
+	s.keeps(entry, "all nodes lost their power, and the followers that had it were restored")
+}
+
+// outliveImages writes until all laggards remember a later epoch than the images of some nodes have.
+func (s *run) outliveImages(copied, laggards []*node) bool {
+	was := map[*node]uint32{}
+	for _, n := range copied {
+		was[n] = n.metadata.DiskEpoch()
+	}
+	for range 3 {
+		s.freshWrite()
+		s.within(10*s.shape.timeout, func() bool { return false })
+	}
+	s.await("equal logs after some epochs", s.settled)
+	for _, n := range copied {
+		for _, o := range laggards {
+			if !s.over() && o.metadata.Epochs(n.id, 1).Yours.Number <= was[n] {
+				s.violate("node %d remembers no epoch of node %d after %d, although the log has grown", o.id, n.id, was[n])
+			}
+		}
+	}
+	return !s.over()
+}
+
 // splitAtQuorum returns the leader with as few followers as it needs to commit, and all other
 // nodes. If it needs every follower, there are no others.
 func (s *run) splitAtQuorum(l *node, followers []*node, m *codec.Membership) (holders, others []*node) {
@@ -246,6 +319,11 @@ func (s *run) writeAfterImages(l *node, nodes []*node) (entry codec.LogID, ok bo
 		n.image = nil
 		n.takeImage()
 	}
+	return s.writeTo(l, nodes)
+}
+
+// writeTo has the leader acknowledge an entry that some nodes with images hold.
+func (s *run) writeTo(l *node, nodes []*node) (entry codec.LogID, ok bool) {
 	number, leadership := s.workload.add(op{}), l.status.Vote
 	s.workload.submit(l, number)
 	allHold := func() bool {

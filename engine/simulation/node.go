@@ -38,7 +38,10 @@ type node struct {
 	biography
 	lastRound
 
-	restoreLeader   bool
+	restoreLeader bool
+	// repeatedTerms, unless zero, are those of all its lives. repeatsTerms is set once that was so.
+	repeatedTerms   terms
+	repeatsTerms    bool
 	switches        consensus.Switches
 	program         program
 	snaps           snapshotFiles

@@ -53,7 +53,7 @@ type shape struct {
 	heartbeat     time.Duration
 	diskStall     time.Duration
 	preVotes      int  // how many of four nodes use pre-votes
-	restores      bool // leaders resume after a clean close
+	restores      bool // leaders campaign at once after a restart
 	reverts       bool // leaders refill nodes that lost acknowledged entries, without a request
 	revertsTwo    bool // two nodes may be restored at a time
 	windowBytes   int

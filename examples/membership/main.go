@@ -159,7 +159,7 @@ func (c *cluster) transfer(ctx context.Context, leader *engine.Raft) (*engine.Ra
 	return c.running[2], c.put(ctx, "leadership transferred", c.running[2])
 }
 
-// restart closes all nodes and opens them again at their addresses. The leader resumes in its term.
+// restart closes all nodes and opens them again at their addresses. The leader campaigns at once.
 func (c *cluster) restart(ctx context.Context, leader engine.NodeID) error {
 	for _, id := range []engine.NodeID{1, 2, 4} {
 		if err := c.close(id); err != nil {

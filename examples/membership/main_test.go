@@ -27,8 +27,8 @@ func TestLife(t *testing.T) {
 		t.Error(err)
 	}
 	m := c.running[2].Metrics()
-	if m.Leader != 2 || m.Vote.Leader.Term != 2 || m.Elections != 0 || !m.Membership.IsVoter(4) || m.Membership.IsVoter(3) {
-		t.Errorf("at the end %+v, want node 2 still leading in term 2, with a witness instead of node 3", m)
+	if m.Leader != 2 || m.Elections != 1 || !m.Membership.IsVoter(4) || m.Membership.IsVoter(3) {
+		t.Errorf("at the end %+v, want node 2 leading again after one election, with a witness instead of node 3", m)
 	}
 	for id := range c.running {
 		if err := c.close(id); err != nil {

@@ -6,7 +6,7 @@
 //	Import, up to 0.9     term 0, the fingerprint      1                    IsFirst
 //	Import                term 1, node 0               that of the export   IsImport
 //	ImportState           term 1, a random node        the caller's         IsImportedState
-//	Recover               RecoveryTerms above others   after the old log    Recovers
+//	Recover               a term of the next era       after the old log    Recovers
 //
 // No leader has proposed the first three, so they promise nothing until a leader commits an entry
 // after them. Nodes of one cluster may hold different ones until then. To the protocol, the last
@@ -16,6 +16,6 @@
 // exports may have the same index. The log ID of an import's membership has the cluster's
 // fingerprint, which tells them apart.
 //
-// origin.go has the encodings, and fingerprint.go the hash. Package peers decides which nodes work
-// together if they began differently.
+// origin.go has the encodings, terms.go the eras, and fingerprint.go the hash. Package peers decides
+// which nodes work together if they began differently.
 package origin

@@ -66,6 +66,3 @@ const RecoveryTerms codec.Term = 1 << 20
 
 // Recovers reports whether leader, which follows before in a log, can be that of a recovery.
 func Recovers(before, leader codec.LeaderID) bool { return leader.Term >= before.Term+RecoveryTerms }
-
-// MayFollowRecovery reports whether the log up to an entry can include a recovery.
-func MayFollowRecovery(id codec.LogID) bool { return Recovers(codec.LeaderID{}, id.Leader) }

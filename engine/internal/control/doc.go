@@ -44,6 +44,8 @@
 //	ForwardQuery   a member, the leader        while a forwarded proposal has waited  answers with ForwardLost, unless it is
 //	                                           long for its answer                    still working on the proposal
 //	ForwardLost    the leader, the asker       after a ForwardQuery                   gives the proposal an unknown outcome
+//	Epochs         any node, a member          before a HelloAck; after its disk's    stores the sender's epoch, and recovers
+//	                                           epoch has advanced                     if its own was set back
 //
 // A node closes the connection on a kind of message that it doesn't know. So if an announcement is
 // out of date, the broken connection makes the sender ask for the level again. Despite their name,
@@ -59,5 +61,6 @@
 //   - v1.go: their encoding in protocol v1, which borrows the fields of Raft's messages; no other
 //     file knows how
 //   - v2.go: the encoding of messages that have a kind of their own
+//   - epochs.go: how peers learn how far a disk has got
 //   - lost.go: how the sender of a forwarded proposal learns that no answer will come
 package control

@@ -29,6 +29,8 @@ func decodeV2(p *codec.Packet) Message {
 		return GroupsQuery{Token: m.Stream}
 	case codec.MessageGroupsReply:
 		return GroupsReply{Token: m.Stream, Highest: codec.GroupID(m.Commit)}
+	case codec.MessageEpochs:
+		return decodeEpochs(p)
 	case codec.MessageForwardQuery:
 		return ForwardQuery{Query: Query{Number: m.Stream, SentAt: m.Stamp}, Outcomes: int(m.Commit)}
 	}

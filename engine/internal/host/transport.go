@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -234,4 +235,15 @@ func (t *Transport) Close() error {
 	t.gate.Unlock()
 	t.network.connect(t, nil)
 	return nil
+}
+
+// NoteEpochs passes a packet for a group that is not open to the registry, if it is about the epochs
+// of disks. Its sender tells each host only once, in any of its groups.
+func NoteEpochs(registry *identity.Registry, p *codec.Packet) {
+	if p.Message.Kind != codec.MessageEpochs {
+		return
+	}
+	if epochs, ok := control.Decode(p).(control.Epochs); ok {
+		registry.NoteEpochs(p.Node, &epochs)
+	}
 }

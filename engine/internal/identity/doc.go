@@ -14,6 +14,7 @@
 //   - registry.go, metadata.go: which data directory belongs to a node ID (rule 1)
 //   - epochs.go, floor.go: what detects a restored disk, and how far its node must catch up (rules
 //     7 and 8)
+//   - disk_epoch.go: the same for a copy of a running node, once for all groups
 //   - rollbacks.go: how all groups learn that their disk was restored
 //   - locations.go: where members were last reached
 //   - records.go: a struct for each stored record; v1.go: their encoding

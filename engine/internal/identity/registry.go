@@ -32,7 +32,14 @@ type Registry struct {
 	// rollbacks counts the processes that were told that this disk was rolled back. Every round
 	// reads it.
 	rollbacks atomic.Uint64
-	countOnce sync.Once
+	// rewinds counts those that also took this process's memory back.
+	rewinds atomic.Uint32
+	// counting orders the writes of rollbacks, and guards counted, which is set by the first.
+	counting sync.Mutex
+	counted  bool
+	// epochWrites orders the writes of the disk's epoch, and guards the newest number among them.
+	epochWrites  sync.Mutex
+	epochWritten uint32
 
 	// mu guards the fields below, and those of each Metadata. There is no single owner because
 	// transports ask from their own goroutines and need the answer at once.
@@ -45,6 +52,7 @@ type Registry struct {
 	// highestGroup is the highest group that was opened, or is in the log if knowsGroups is set.
 	highestGroup codec.GroupID
 	knowsGroups  bool
+	epoch        diskEpoch
 }
 
 // node is another node that has connected.
@@ -72,6 +80,7 @@ func NewRegistry(self codec.NodeID, log Log) *Registry {
 		r.nodes[id] = &node{disk: disk, saved: true, durable: true}
 	}
 	r.rollbacks.Store(r.ownMetadata().savedRollbacks())
+	r.openDiskEpoch()
 	return r
 }
 

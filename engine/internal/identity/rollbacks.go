@@ -18,17 +18,29 @@ func (m *Metadata) savedRollbacks() uint64 {
 
 // CountRollback stores that this disk is an older copy, and wakes all groups. Only the first call
 // in a process counts, since a disk can't go back while it is in use.
-func (m *Metadata) CountRollback() {
-	r := m.registry
-	r.countOnce.Do(func() {
-		// The record is submitted before any group sees the count. If a crash left a group's count
-		// ahead of the disk's, that group would miss the next rollback.
-		count := r.rollbacks.Load() + 1
-		r.ownMetadata().write(r.self, &rollbacksRecord{count}, ignored)
-		r.rollbacks.Store(count)
-		r.notify(r.self)
-	})
+func (m *Metadata) CountRollback() { m.registry.countRollback(false) }
+
+// countRollback counts again if the process was rewound together with its disk.
+func (r *Registry) countRollback(rewound bool) {
+	r.counting.Lock()
+	defer r.counting.Unlock()
+	if r.counted && !rewound {
+		return
+	}
+	r.counted = true
+	if rewound {
+		r.rewinds.Add(1)
+	}
+	// The record is submitted before any group sees the count. If a crash left a group's count ahead
+	// of the disk's, that group would miss the next rollback.
+	count := r.rollbacks.Load() + 1
+	r.ownMetadata().write(r.self, &rollbacksRecord{count}, ignored)
+	r.rollbacks.Store(count)
+	r.notify(r.self)
 }
+
+// Rewinds returns how often this process has learned that it was set back together with its disk.
+func (m *Metadata) Rewinds() uint32 { return m.registry.rewinds.Load() }
 
 // Rollbacks returns the count of this disk's rollbacks, and whether this group has yet to handle
 // the last one.

@@ -54,9 +54,10 @@
 //  6. Committed entries stay (admit.go). A node ignores a leader whose log contradicts an entry
 //     that is committed here.
 //  7. A disk that was restored from an older copy is detected if a running node remembers more
-//     about it (hello.go): a later epoch, or, as its leader, more entries.
-//  8. A node that knows it was rolled back counts in no quorum until so many voters have reported
-//     that the rest are no quorum with it. It then follows no leader older than any that they know,
+//     about it (hello.go): a later epoch, or, as its leader, more entries. While a log changes, its
+//     disk's epoch advances, and every member stores it (disk_epoch.go).
+//  8. A node that knows it was rolled back counts in no quorum until all voters have reported,
+//     also those that only a peer knows of (voters.go). It then follows no leader older than any that they know,
 //     and votes only for a log that reaches the highest end, its floor (rollback.go). An entry that
 //     a member reports as committed is a floor too (committed.go). Floors are stored, and an
 //     operator can lift them. A log that contradicts the node's committed entries sets none
@@ -74,12 +75,14 @@
 //     (level.go). A leader sends nothing to a member whose level is below that of the membership.
 //  12. A lease counts only followers that have agreed to keep it, and a follower holds an early
 //     election only if its leader has said that it has no lease (lease.go).
+//  13. Any start may be a restore (start.go). A node counts in no quorum until the other voters have
+//     answered its Hello, or for half a timeout. It then helps only a log as long as theirs.
 //
 // # Situations
 //
-// Rules 7 and 8 promise that a committed entry is never replaced if a voter still has it, and each
-// restored node was told that it was rolled back, or that the entry is committed, before it first
-// voted or acknowledged. Package search checks that, and docs/data.md has the limits.
+// Rules 7, 8 and 13 promise that a committed entry is replaced only if a restored node reaches nobody
+// who remembers more about it, and no voter that has the entry. Package search checks that. Log IDs
+// don't repeat, since a term belongs to one process (engine/consensus/restore.go).
 //
 // Two of three disks are restored, and the third node runs. It tells them, and they elect it, since
 // its log sets their floors.

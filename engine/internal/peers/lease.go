@@ -27,7 +27,7 @@ type leaseState struct {
 	agreed bool
 
 	// told is the leadership of the peer for which it has sent terms, and duration the longest in
-	// any of them. A leader that resumes after a restart may have another setting.
+	// any of them.
 	told     codec.LeaderID
 	duration time.Duration
 }

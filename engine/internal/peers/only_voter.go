@@ -7,7 +7,7 @@ import (
 
 // Rule 8, for a node whose older copy names no other voter. Its learners may have become voters
 // since. Silence doesn't tell, and a group with one voter must work while all other nodes are down,
-// so the node elects itself after its timeout.
+// so the node elects itself once the others have had the time to dial it.
 //
 // Until then its rollback stays pending. If a rival leads or campaigns first, the node recovers,
 // and needs a report from each learner. Rule 2 covers rivals that the copy doesn't know as members.
@@ -49,4 +49,13 @@ func (t *Table) mayBeVoter(m *codec.Membership, id codec.NodeID) bool {
 		return member
 	}
 	return m.IsVoter(id)
+}
+
+// awaitOutsider lets a node that has reached this one finish its proof; see [Table.handleOutsider].
+// That takes a few round trips. The limit is for a node of another cluster, which never has one.
+func (t *Table) awaitOutsider() {
+	if t.mayMeetRival() {
+		latest := t.startedAt.Add(t.cfg.RedialWait + t.cfg.ElectionTimeoutMin)
+		t.core.PostponeCampaign(min(t.member.Now().Add(t.cfg.ElectionTimeoutMin), latest))
+	}
 }

@@ -50,6 +50,9 @@ func (p peering) Send(stream codec.Lane, packet codec.Packet) {
 	p.streams.Send(stream, packet, codec.FrameMeta{})
 }
 
+// Unreported returns the voters that this member, which was restored, has yet to hear.
+func (r *Replica) Unreported() []codec.NodeID { return r.table.Unreported() }
+
 // AdmitSnapshot reports whether a leader's snapshot may continue this member's log, and rejects the
 // leader if not.
 func (r *Replica) AdmitSnapshot(leader codec.NodeID, base *codec.LogBase) bool {

@@ -9,24 +9,29 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// resumeWithoutLastEntries restores a leader to before two entries that only one follower has. The
-// leader resumes without that follower, and commits its blank entry and another one under the same
-// log IDs.
-func resumeWithoutLastEntries(t *testing.T) (g *group, leader, stale *member) {
+// repeatTerm lets a leader draw the same term on two copies of its disk. In the first life it sends
+// an entry to one follower, which is never committed. The other follower then elects it again.
+func repeatTerm(t *testing.T) (g *group, leader, stale *member) {
 	g, leader, stale = led(t, 3)
 	g.pass(timeout)
-	kept := leader.Status().LastLog
-	g.lost = func(_ codec.NodeID, p *codec.Packet) bool { return p.Node != stale.id }
-	g.submitEach(leader, "never committed", "never committed")
+	kept, vote, other := leader.Status().LastLog, leader.Status().Vote, 6-leader.id-stale.id
+	leader.adjust = func(cfg *Config) { cfg.RestoreLeader = true }
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool {
+		commits := p.Message.Kind == codec.MessageAppendReply && p.Message.Log.Index > kept.Index+1
+		return from == other || p.Node == other || commits
+	}
+	leader.restart(func(*codec.LogState) {})
+	g.until("the leader is elected again", func() bool { return leader.Status().Established })
+	g.submitEach(leader, "never committed")
 	if stale.Status().LastLog.Index != kept.Index+2 {
 		t.Fatalf("the follower's log ends at %v, want two entries after %v", stale.Status().LastLog, kept)
 	}
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == stale.id || p.Node == stale.id }
+	g.members[other].inbox.Packets = nil
 	leader.MemoryGroup.Submit(&codec.LogWrite{Seq: leader.written + 1, HasTruncate: true, Truncate: kept.Index})
-	leader.adjust = func(cfg *Config) { cfg.RestoreLeader = true }
-	leader.restart(func(state *codec.LogState) { state.CleanClose = true })
-	g.until("the leader resumes", func() bool { return leader.Status().Established })
+	leader.restart(func(state *codec.LogState) { state.Vote, state.Commit = vote, 0 })
+	g.until("the copy is elected", func() bool { return leader.Status().Established })
 	if vote := leader.Status().Vote; vote != stale.Status().Vote {
 		t.Fatalf("the leader has vote %v, want %v", vote, stale.Status().Vote)
 	}
@@ -37,7 +42,7 @@ func TestFollowerAppliesNothingUnderReusedLogIDs(t *testing.T) {
 	t.Parallel()
 	for name, forwards := range map[string]bool{"told by a heartbeat": false, "told by the answer to a forwarded write": true} {
 		t.Run(name, func(t *testing.T) {
-			g, leader, stale := resumeWithoutLastEntries(t)
+			g, leader, stale := repeatTerm(t)
 			if forwards {
 				g.lost = func(from codec.NodeID, p *codec.Packet) bool {
 					isForward := p.Message.Kind == codec.MessageForward || p.Message.Kind == codec.MessageForwardReply
@@ -62,18 +67,18 @@ func TestFollowerAppliesNothingUnderReusedLogIDs(t *testing.T) {
 // leader.
 func TestProbeComparesLogsThatShareALogID(t *testing.T) {
 	t.Parallel()
-	g, resumed, stale := resumeWithoutLastEntries(t)
+	g, repeating, stale := repeatTerm(t)
 	for _, line := range []string{"three entries", "in one", "frame"} {
-		if err := resumed.Propose(&pipeline.Proposal{Data: []byte(line)}, func(pipeline.Result, error) {}); err != nil {
+		if err := repeating.Propose(&pipeline.Proposal{Data: []byte(line)}, func(pipeline.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	g.pass(timeout / 2)
-	next := g.members[6-resumed.id-stale.id]
-	resumed.adjust = nil
-	resumed.restart(func(*codec.LogState) {})
+	next := g.members[6-repeating.id-stale.id]
+	repeating.adjust = nil
+	repeating.restart(func(*codec.LogState) {})
 	g.until("a later leader", func() bool {
-		return next.Status().Vote != stale.Status().Vote && (next.Status().Established || resumed.Status().Established)
+		return next.Status().Vote != stale.Status().Vote && (next.Status().Established || repeating.Status().Established)
 	})
 
 	g.lost = nil

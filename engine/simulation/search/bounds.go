@@ -114,7 +114,7 @@ func (c *choices) offerAt(i int) {
 	offer(n.hearsLeader && !leads && r.cluster.leases, stepForget)
 	offer(leads, stepBeat)
 	offer(leads, stepLapse)
-	// A former leader waits for some time before it resumes with the answers of a mere quorum.
+	// A former leader campaigns by itself, once it has waited for the voters.
 	offer(n.role < consensus.Candidate && n.vote.Committed && n.vote.Leader.Node == idOf(i), stepWait)
 	for k := range r.cluster.changes {
 		c.offer(leads, stepChange, i, 0, k)

@@ -71,7 +71,8 @@ func (r *run) checkElection(leader codec.LeaderID, log logID) {
 	for i := 0; mode == codec.OneLeaderPerTerm && i < r.size(); i++ {
 		rivals |= leaderBit(codec.LeaderID{Term: leader.Term, Node: idOf(i)})
 	}
-	if r.won&rivals != 0 && r.excusedFrom == 0 {
+	repeats := r.won&leaderBit(leader) != 0 && !r.mayRepeat(leader.Node)
+	if repeats || (r.won&rivals != 0 && r.excusedFrom == 0) {
 		r.violate("%v is elected, but that leadership or term was won before", leader)
 	}
 	r.won |= leaderBit(leader)
@@ -127,13 +128,12 @@ func (r *run) checkLog(i int, before *nodeState) {
 	if now.log == before.log {
 		return
 	}
-	// A leader that was restored has forgotten which log IDs it has used.
 	had := r.logs.last(before.log)
-	if had.Leader == now.vote.Leader && !r.logs.extends(now.log, before.log) && !r.wasRestored(had.Leader.Node) {
+	if had.Leader == now.vote.Leader && !r.logs.extends(now.log, before.log) && !r.mayRepeat(had.Leader.Node) {
 		r.violate("node %d removes the entry %v of the leader that it follows", idOf(i), had)
 	}
 	for j := range r.size() {
-		if id := r.logs.reusedID(now.log, r.node(j).log); !id.IsZero() && !r.wasRestored(id.Leader.Node) {
+		if id := r.logs.reusedID(now.log, r.node(j).log); !id.IsZero() && !r.mayRepeat(id.Leader.Node) {
 			r.violate("nodes %d and %d have different logs up to the same log ID %v", idOf(i), idOf(j), id)
 		}
 	}

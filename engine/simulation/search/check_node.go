@@ -77,7 +77,7 @@ func (n *node) checkChange(before *entry, next *codec.Membership) {
 	}
 }
 
-// checkAsked checks that a new leader has heard an election quorum, also if it only resumes.
+// checkAsked checks that a new leader has heard an election quorum.
 func (n *node) checkAsked(answered [nodesMax]bool) {
 	answered[positionOf(n.id)] = true
 	if !quorums.Elects(n.member.Core().Membership(), func(id codec.NodeID) bool { return answered[positionOf(id)] }) {

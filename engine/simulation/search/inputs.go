@@ -18,7 +18,7 @@ type inputKind uint16
 
 // The steps of the same name say what most of these mean.
 const (
-	inputStart inputKind = iota // arg is the disk, and peer the number of the life
+	inputStart inputKind = iota // arg is the disk, and peer the clock and the number of the life
 	inputClose
 	inputInitialize
 	inputTell
@@ -48,7 +48,7 @@ func (m *memo) feed(n *node, in input) {
 	peer := codec.NodeID(in.peer)
 	switch in.kind {
 	case inputStart:
-		n.fail(n.start(&m.disks.values[in.arg], uint8(in.peer)))
+		n.fail(n.start(&m.disks.values[in.arg], uint8(in.peer), uint8(in.peer>>8)))
 	case inputClose:
 		n.member.End(&n.work)
 		n.member.SaveCommit()
@@ -66,7 +66,7 @@ func (m *memo) feed(n *node, in input) {
 		n.run()
 	case inputPackets:
 		for _, p := range m.network.items[in.arg] {
-			n.observer.noteArrival(p)
+			n.observer.noteArrival(peer, p)
 			n.inbox.Packets = append(n.inbox.Packets, m.network.arriving(p, peer, n.now))
 		}
 		n.run()

@@ -41,7 +41,7 @@ func (r *run) limit() limit {
 	}
 	// best is the greatest last entry of a node that may lead.
 	var best, ofAny codec.LogID
-	var floorLost, floorDiverged, denied bool
+	var floorLost, floorDiverged, denied, tookOthers bool
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
@@ -52,6 +52,7 @@ func (r *run) limit() limit {
 		floorLost = floorLost || r.waitsForLostEntry(i)
 		floorDiverged = floorDiverged || r.waitsForDivergedLog(i)
 		denied = denied || n.denied
+		tookOthers = tookOthers || (r.wasRestored(idOf(i)) && r.logs.shared(n.log, r.committed) < min(last.Index, r.logs.length(r.committed)))
 	}
 	switch {
 	case r.emptyCopyWaits():
@@ -64,7 +65,7 @@ func (r *run) limit() limit {
 		return limitFloorDiverged
 	case !r.hasAgreeingQuorum():
 		return limitDiverged
-	case denied && r.excusedFrom != 0:
+	case denied && (r.excusedFrom != 0 || tookOthers):
 		// The node has taken other entries in place of those that it lost, and so can't tell.
 		return limitDenied
 	}

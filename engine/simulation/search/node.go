@@ -83,13 +83,14 @@ func (n *node) fail(err error) {
 	}
 }
 
-func (n *node) config(life uint8) replica.Config {
+func (n *node) config(life, clock uint8) replica.Config {
 	witness := n.id == n.cluster.witness
 	return replica.Config{
 		Config: consensus.Config{
 			Node: n.id, Group: searchedGroup, Witness: witness, Life: mix(uint64(life)<<8 | uint64(n.id)),
 			ElectionTimeoutMin: electionTimeout, ElectionTimeoutMax: 2 * electionTimeout,
 			HeartbeatInterval: heartbeatInterval, WindowBytesMax: 1 << 20, WindowFramesMax: 100,
+			StartMillis: int64(clock), TermStep: 1,
 			RestoreLeader: true, LeaseReads: n.cluster.leases, ClockDriftMax: consensus.ClockDriftDefault,
 			// The search decides who campaigns, so the random timeouts play no part.
 			Switches: consensus.Switches{NoElections: true, NoPreVote: n.cluster.noPreVote},
@@ -100,7 +101,7 @@ func (n *node) config(life uint8) replica.Config {
 }
 
 // start opens the member on a disk, and connects it to all other nodes.
-func (n *node) start(d *disk, life uint8) error {
+func (n *node) start(d *disk, life, wallClock uint8) error {
 	state := n.storage.open(d)
 	clock := func() time.Time { return time.Unix(0, int64(n.now)) }
 	intake, err := pipeline.NewIntake(pipeline.IntakeConfig{Now: clock})
@@ -113,7 +114,7 @@ func (n *node) start(d *disk, life uint8) error {
 	if n.cluster.hosts {
 		n.metadata.Registry().SetGroups(nil)
 	}
-	n.member, err = replica.New(n.config(life), state, n.now, replica.Parts{
+	n.member, err = replica.New(n.config(life, wallClock), state, n.now, replica.Parts{
 		Log: &n.storage, Transport: n, Intake: intake, Peers: n.metadata, Snapshots: &n.snapshots,
 		Observer: &n.observer,
 		Post: func(change func(*replica.Inbox)) bool {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
@@ -17,18 +18,21 @@ type fact struct {
 	id codec.LogID
 	// log is the node's log at that moment, for the kinds that need it.
 	log logID
+	// peer and commit are the sender and its commit index, for factHeard.
+	peer   codec.NodeID
+	commit codec.Index
 }
 
 type factKind uint8
 
 const (
 	factTold         factKind = iota // the node was told that it was rolled back
-	factHeard                        // a peer that knew id.Index to be committed has answered its greeting
+	factHeard                        // a peer whose log ended at id has answered its greeting
 	factVoted                        // it has voted for a candidate, which may be itself
 	factAcknowledged                 // it has acknowledged the entries up to id
 	factFollowed                     // it has accepted a message of the leader id.Leader
 	factWon                          // it has won the election of id.Leader
-	factLeads                        // it has begun to lead under id.Leader, elected or resumed
+	factLeads                        // it has begun to lead under id.Leader
 	factCommitted                    // as leader it has committed id.Index
 	factRead                         // its read was confirmed, with id.Index
 )
@@ -78,9 +82,10 @@ func (o *observer) add(f fact) {
 	}
 }
 
-func (o *observer) noteArrival(p *packet) {
+func (o *observer) noteArrival(from codec.NodeID, p *packet) {
 	if p.answersGreeting() {
-		o.add(fact{kind: factHeard, id: codec.LogID{Index: p.senderCommit}})
+		answer := control.Decode(&p.Packet).(control.HelloAck)
+		o.add(fact{kind: factHeard, id: answer.LastLog, peer: from, commit: p.senderCommit})
 	}
 }
 

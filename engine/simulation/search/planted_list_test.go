@@ -9,7 +9,7 @@ var foundIn = []bugList{
 		own_vote_early pre_vote_changes_state vote_before_sync vote_in_memory`},
 	{"resend", "cut_early"},
 	{"stall", "late_completion"},
-	{"sole-voter", "leader_counts_early leader_restored only_voter_hears_nobody"},
+	{"sole-voter", "leader_counts_early leader_resumes only_voter_hears_nobody"},
 	{"figure-eight", "old_term_by_count"},
 	{"late-answer", "stale_ack"},
 	{"truncate", "cut_taken_for_lost"},
@@ -45,19 +45,23 @@ var foundIn = []bugList{
 	{"restore-pair", "lives_not_compared"},
 	{"restore-restart", `
 		committed_floor_forgotten committed_not_told elected_without_committed
-		progress_by_timer_only`},
+		progress_not_stored`},
 	{"restore-deposed", `
-		each_report_begins_epoch floor_set_late reports_not_awaited restored_acknowledges
-		restored_confirms_reads restored_follows_deposed resumed_unasked`},
-	{"restore-remove", "silent_voter_removed"},
+		each_report_begins_epoch restored_acknowledges
+		restored_confirms_reads restored_follows_deposed`},
+	{"restore-leader", "longest_log_ignored"},
+	{"restore-lost-term", "terms_repeat"},
+	{"restore-hasty", "start_hears_nobody"},
 	{"restore-pair-stall", "floor_from_lost_tail"},
 	{"restore-winner", "restored_forgets_vote"},
-	{"restore-holder", "groups_returned_votes_at_once"},
+	{"restore-holder", "groups_returned_votes_at_once most_reports_suffice reports_not_awaited"},
+	{"restore-voter", "floor_set_late"},
 	{"restore-candidate", "wins_below_floor"},
 	{"restore-late", "settled_by_catching_up"},
 	{"restore-denial", "denial_not_told"},
 	{"host-two-lost", "silent_node_ignored"},
 	{"forked", "heartbeat_stops_node"},
+	{"forked-early", "answers_not_held"},
 	{"reused", "ack_not_compared past_not_compared"},
 	{"abandoned-later", "abandoned_log_sets_floor"},
 }
@@ -82,5 +86,5 @@ var outOfReach = []bugList{
 	{"The bug acts only in runs outside the promise.", `
 		ack_beyond_ignored learner_sets_no_floor`},
 	{"No run within the bounds needs the rule that the bug removes.", `
-		hello_proves_logs restored_helps_resume snapshot_drops_tail witness_cannot_ask`},
+		disk_epoch_stands hello_proves_logs silent_voter_removed snapshot_drops_tail witness_cannot_ask`},
 }

@@ -2,13 +2,14 @@ package search
 
 import (
 	"math"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 )
 
-// The promise of docs/data.md: a committed entry is never replaced if a voter still has it, and
-// each restored node was told of its loss before it first voted or acknowledged. A node counts as
-// told of an entry, too, once a peer that knew it to be committed has answered its greeting.
+// The promise of docs/data.md: no log ID is used twice, and a committed entry is replaced only if a
+// restored node votes or acknowledges while it knows nothing of its loss, and is out of reach of all
+// voters that still have the entry.
 //
 // A run that leaves the promise is searched further. Only the entries from some index on lose their
 // protection, and that index is as high as the reason allows.
@@ -33,11 +34,20 @@ type unawareNode struct {
 	harmsFrom uint8
 	// heard is the greatest commit index of a peer that has answered its greeting.
 	heard uint8
+	// offered is the last committed entry on a voter that has answered, and is still in reach.
+	// timeouts counts those that have passed since.
+	offered, timeouts uint8
+	// answered has a bit for each node that has answered, and waited is set once time has passed.
+	answered uint8
+	waited   bool
 	// told is set once it was told that it was rolled back.
 	told bool
 }
 
 func (r *run) wasRestored(id codec.NodeID) bool { return id != 0 && r.replaced[positionOf(id)] != 0 }
+
+// mayRepeat reports whether a node may lead a term of which its disk has forgotten.
+func (r *run) mayRepeat(id codec.NodeID) bool { return r.cluster.repeatsTerms && r.wasRestored(id) }
 
 func (r *run) anyRestored() bool { return r.replaced != [nodesMax]disksID{} }
 
@@ -76,9 +86,8 @@ func (r *run) restore(i int) {
 	if harmsFrom < math.MaxUint8 {
 		r.unaware[i].harmsFrom = uint8(harmsFrom)
 	}
-	// Such a node asks the wrong voters what it has lost. One without any membership knows better.
-	if was, is := r.logs.membership(had.log), r.logs.membership(copied.log); is != nil && was != is {
-		r.excuse(r.logs.shared(had.log, copied.log)+1, "the copy is from before a change of the membership")
+	if !r.cluster.repeatsTerms {
+		r.clocks[i] = max(r.clocks[i], uint8(had.vote.Leader.Term))
 	}
 	r.restart(i, r.copies[i])
 	r.excuseIfOnNoDisk()
@@ -115,6 +124,40 @@ func (r *run) noteCrash(i int) {
 	}
 }
 
+// outOfReachAfter is after how many timeouts a voter that has brought no leader is out of reach.
+const outOfReachAfter = 3
+
+func (r *run) noteTimeout(i int) {
+	r.noteWait(i)
+	if u := &r.unaware[i]; u.offered != 0 {
+		if u.timeouts++; u.timeouts == outOfReachAfter {
+			u.offered, u.timeouts = 0, 0
+		}
+	}
+}
+
+func (r *run) noteWait(i int) {
+	u := &r.unaware[i]
+	u.waited = u.harmsFrom != 0 && !u.told
+}
+
+// hasAskedAll reports whether a node has given every voter that it knows the time to answer.
+func (r *run) hasAskedAll(i int) bool {
+	u, e := &r.unaware[i], r.logs.membership(r.disks.values[r.copies[i]].log)
+	return u.waited || e == nil || !slices.ContainsFunc(e.membership.Nodes, func(n codec.Node) bool {
+		return n.ID != idOf(i) && e.membership.IsVoter(n.ID) && u.answered&(1<<n.ID) == 0
+	})
+}
+
+// noteAnswer is called when a peer has answered the greeting of a node that is still unaware.
+func (r *run) noteAnswer(u *unawareNode, peer codec.NodeID, commit, last codec.Index) {
+	u.heard, u.answered = max(u.heard, uint8(commit)), u.answered|1<<peer
+	log := r.node(positionOf(peer)).log
+	if m := r.logs.membership(log); m != nil && m.membership.IsVoter(peer) && peer != r.cluster.witness {
+		u.offered = max(u.offered, uint8(min(last, r.logs.shared(log, r.committed))))
+	}
+}
+
 // notePromise follows a restored node until it first votes or acknowledges.
 func (r *run) notePromise(i int, f *fact) {
 	if f.kind == factTold && !r.wasRestored(idOf(i)) {
@@ -126,10 +169,10 @@ func (r *run) notePromise(i int, f *fact) {
 	}
 	switch f.kind {
 	case factTold:
-		u.told, u.heard = true, 0
+		*u = unawareNode{harmsFrom: u.harmsFrom, told: true}
 	case factHeard:
 		if !u.told {
-			u.heard = max(u.heard, uint8(f.id.Index))
+			r.noteAnswer(u, f.peer, f.commit, f.id.Index)
 		}
 	case factVoted:
 		r.noteCounted(i)
@@ -149,8 +192,8 @@ func (r *run) notePromise(i int, f *fact) {
 func (r *run) noteCounted(i int) {
 	u := &r.unaware[i]
 	// A node that was told stays under observation, since a crash may make it forget.
-	if !u.told {
-		r.excuse(codec.Index(max(u.harmsFrom, u.heard+1)), "a restored node votes or acknowledges before it was told")
+	if !u.told && r.hasAskedAll(i) {
+		r.excuse(codec.Index(max(u.harmsFrom, u.heard+1, u.offered+1)), "a restored node counts, and reaches nobody who has that entry")
 		*u = unawareNode{}
 	}
 }

@@ -13,6 +13,7 @@ func TestExcusesAreNarrow(t *testing.T) {
 		{"a node that has lost nothing", copied + "restore1 elect3 talk13", 0},
 		{"a node that was told before it voted", copied + lagging + "restore1 talk12 elect3 talk13", 0},
 		{"a node that votes before it was told", copied + lagging + "restore1 elect3 talk13", 5},
+		{"a leader that hears a voter with the entry", "copy2 write2 split21.2 cut23 restore2 talk12 elect3 talk23", 0},
 		{"a later copy", "write2 settle " + copied + lagging + "restore1 elect3 talk13", 6},
 		{"all holders", copied + lagging + "restore1 restore2", 5},
 	} {

@@ -51,6 +51,9 @@ type cluster struct {
 	witness codec.NodeID
 
 	oneLeaderPerTerm, noPreVote, leases bool
+	// repeatsTerms stops the clocks. All nodes have the same step, so a restored one leads its lost
+	// terms again, and only digests tell its entries apart.
+	repeatsTerms bool
 }
 
 // members describes a membership, with a digit for each node.
@@ -130,6 +133,9 @@ func (s *Scenario) Cluster() string {
 	}
 	if c.oneLeaderPerTerm {
 		text += ", one leader per term"
+	}
+	if c.repeatsTerms {
+		text += ", stopped clocks"
 	}
 	if c.noPreVote {
 		text += ", no pre-votes"

@@ -7,6 +7,7 @@ var (
 	withWitness = cluster{first: members{voters: "123"}, witness: 3}
 	withLearner = cluster{first: members{voters: "123", learners: "4"}}
 	withLeases  = cluster{first: members{voters: "123"}, leases: true, noPreVote: true}
+	repeating   = cluster{first: members{voters: "123"}, repeatsTerms: true}
 	two         = cluster{first: members{voters: "12"}}
 	soleVoter   = cluster{first: members{voters: "2", learners: "1"}}
 	fewCommit   = cluster{first: members{voters: "1234", election: 3, write: 2}}
@@ -160,11 +161,14 @@ var ofSeconds = []Scenario{
 	{Name: "restore-restart", cluster: three, start: copied + lagging + "beat2 talk12 restore2", bounds: bounds{elections: 1, closes: 1}},
 	{Name: "restore-deposed", cluster: three, start: succeeded, bounds: bounds{writes: 1, reads: 1}},
 	{Name: "restore-remove", cluster: shrinking, start: backedUp + "elect1 talk13 restore1", bounds: bounds{writes: 1, changes: 1}},
-	{Name: "restore-winner", cluster: three, start: backedUp + "elect1 split13.4 restore1", bounds: bounds{elections: 1}},
+	{Name: "restore-winner", cluster: repeating, start: backedUp + "elect1 split13.4 restore1", bounds: bounds{elections: 1}},
 	{Name: "restore-holder", cluster: three, start: backedUp + lagging + "restore1", bounds: bounds{elections: 1}},
 	{Name: "restore-candidate", cluster: three, start: "backup1 settle " + lagging + "restore1", bounds: bounds{elections: 1}},
 	{Name: "restore-voter", cluster: threeByTerm, start: backedUp + lagging + "restore1 split13.1", bounds: bounds{elections: 1}},
 	{Name: "restore-late", cluster: three, start: copied + "elect1 talk13 beat1 talk13 restore1", bounds: bounds{writes: 1}},
+	{Name: "restore-leader", cluster: three, start: "copy2 write2 split21.2 cut23 restore2", bounds: bounds{writes: 1, elections: 1}},
+	{Name: "restore-hasty", cluster: three, start: "copy2 " + lagging + "lapse3 restore2 campaign3", bounds: bounds{writes: 1}},
+	{Name: "restore-lost-term", cluster: three, start: "copy2 lapse2 elect2 talk12 write2 talk12 cut23 restore2", bounds: bounds{writes: 1, elections: 1}},
 	{Name: "restore-denial", cluster: three, start: "copy1 stall2 write2 talk12 restore1", heals: true, bounds: bounds{writes: 1}},
 
 	// New groups on restored hosts.
@@ -175,8 +179,9 @@ var ofSeconds = []Scenario{
 	{Name: "host-moved", cluster: onHosts, start: movedTo4 + "elect2 talk12 talk13", bounds: bounds{elections: 1}},
 
 	// Logs that a cluster has given up.
-	{Name: "forked", cluster: three, start: copied + "write2 elect3 talk13 restore1 talk12", heals: true, bounds: bounds{closes: 1}},
-	{Name: "reused", cluster: three, start: "backup2 wait2 talk12 write2 split21.1 restore2 wait2 talk23", heals: true, bounds: bounds{writes: 2, ticks: 1}},
+	{Name: "forked", cluster: repeating, start: copied + "write2 elect3 talk13 restore1 wait1 talk12", heals: true, bounds: bounds{closes: 1}},
+	{Name: "forked-early", cluster: three, start: copied + "write2 elect3 talk13 restore1 talk12", heals: true, bounds: bounds{closes: 1}},
+	{Name: "reused", cluster: repeating, start: "backup2 wait2 talk12 write2 split21.1 restore2 wait2 talk23", heals: true, bounds: bounds{writes: 2, ticks: 1}},
 	{Name: "abandoned", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 1}},
 	{Name: "abandoned-later", cluster: three, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
 	{Name: "abandoned-later-witness", cluster: withWitness, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
@@ -193,7 +198,7 @@ var ofMinutes = []Scenario{
 	{Name: "import-late-crash", cluster: twoAges, start: "elect1 talk12", heals: true, bounds: bounds{stalls: 1, crashes: 1}},
 	{Name: "import-read", cluster: twoAges, start: "elect1 talk12", bounds: bounds{writes: 1, reads: 1}},
 	{Name: "crash", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 1, crashes: 1}},
-	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 1}},
+	{Name: "figure-eight", cluster: three, start: overwritable, bounds: bounds{elections: 1, packets: 2}},
 	{Name: "elect-twice", cluster: three, heals: true, bounds: bounds{writes: 1, elections: 2}},
 	{Name: "close", cluster: three, heals: true, bounds: bounds{writes: 1, closes: 2}},
 	{Name: "term-crash", cluster: threeByTerm, bounds: bounds{elections: 2, crashes: 1}},

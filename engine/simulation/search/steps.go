@@ -163,6 +163,12 @@ func (r *run) applyToNode(i int, s step) {
 	case stepSnapshot:
 		r.give(i, input{kind: inputSnapshot})
 		r.give(i, input{kind: inputPurge})
+	case stepLapse:
+		r.unaware[i].offered = 0
+		fallthrough
+	case stepBeat, stepWait:
+		r.noteWait(i)
+		fallthrough
 	default:
 		r.give(i, input{kind: plainInputs[s.kind]})
 	}

@@ -24,6 +24,8 @@ type world struct {
 	copies [nodesMax]diskID
 	// lives counts each node's restarts, from which it draws its random numbers.
 	lives [nodesMax]uint8
+	// clocks has what each node's wall clock shows at a start, counted in terms.
+	clocks [nodesMax]uint8
 }
 
 // run is a world to which steps are applied. A copy continues independently.
@@ -147,6 +149,7 @@ func (r *run) deliverOne(from, to int, lane codec.Lane) {
 // disconnect drops the messages from i to j, and tells i. Snapshots have a connection of their own.
 func (r *run) disconnect(i, j int) {
 	_, r.queues[i][j] = r.network.take(r.queues[i][j], 0, r.messages(i, j))
+	r.unaware[i].offered = 0
 	r.give(i, input{kind: inputDisconnect, peer: uint16(idOf(j))})
 }
 
@@ -167,7 +170,7 @@ func (r *run) restart(i int, d diskID) {
 func (r *run) start(i int, d diskID) {
 	if r.fault == "" {
 		r.nodes[i] = stateID(i)
-		r.give(i, input{kind: inputStart, peer: uint16(r.lives[i]), arg: uint32(d)})
+		r.give(i, input{kind: inputStart, peer: uint16(r.clocks[i])<<8 | uint16(r.lives[i]), arg: uint32(d)})
 	}
 }
 
@@ -185,6 +188,7 @@ func (r *run) closed(i int) diskID {
 func (r *run) passTimeout() {
 	for i := range r.size() {
 		if r.runs(i) && (!r.leads(i) || r.cluster.leases) {
+			r.noteTimeout(i)
 			r.give(i, input{kind: inputTimeout})
 		}
 	}

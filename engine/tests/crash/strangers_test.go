@@ -68,7 +68,7 @@ func strangers(to codec.NodeID, stolen codec.Incarnation) []stranger {
 	newer := append([]byte(nil), good...)
 	newer[4]++
 	candidate := codec.AppendMessage(nil, &codec.Message{
-		Kind: codec.MessageVote, Group: group, Vote: codec.Vote{Leader: codec.LeaderID{Term: 1 << 40, Node: 90}}, Transfer: true,
+		Kind: codec.MessageVote, Group: group, Vote: codec.Vote{Leader: codec.LeaderID{Term: 1 << 50, Node: 90}}, Transfer: true,
 	}, 0)
 	letIn := func(lane codec.Lane) *codec.Handshake {
 		h := hello(to%3+1, to, clusterID, lane)
@@ -222,7 +222,7 @@ func TestStrangers(t *testing.T) {
 		if err := n.Err(); err != nil {
 			t.Errorf("node %d: %v", i+1, err)
 		}
-		if term := n.Metrics().Vote.Leader.Term; term >= 1<<40 {
+		if term := n.Metrics().Vote.Leader.Term; term >= 1<<50 {
 			t.Errorf("node %d took the term %d from a stranger", i+1, term)
 		}
 	}

@@ -23,9 +23,9 @@ func eachNetwork(t *testing.T, test func(t *testing.T, o testbed.Options)) {
 	testbed.RunVirtually(t, "tcp=true", func(t *testing.T) { test(t, testbed.Options{Nodes: 3, TCP: true}) })
 }
 
-// TestLeaderResumesAfterACleanRestart: all nodes are closed and opened again. The leader resumes
-// without an election, unless that is switched off.
-func TestLeaderResumesAfterACleanRestart(t *testing.T) {
+// TestLeaderReturnsAfterARestart: all nodes are closed and opened again. The leader is elected
+// again long before a timeout, unless that is switched off.
+func TestLeaderReturnsAfterARestart(t *testing.T) {
 	t.Parallel()
 	eachNetwork(t, func(t *testing.T, o testbed.Options) {
 		var short [2]time.Duration // with which somebody campaigns soon; on a slow machine that is before all nodes are open
@@ -50,10 +50,12 @@ func TestLeaderResumesAfterACleanRestart(t *testing.T) {
 		for round := range 3 {
 			reopen()
 			c.Propose(fmt.Sprint(round))
-			if m := c.Nodes[id].Metrics(); m.Role != consensus.Leader || m.Vote != vote || m.Elections != 0 {
-				t.Fatalf("after a restart node %d is a %v with vote %v after %d elections, want it to lead under %v still",
+			m := c.Nodes[id].Metrics()
+			if m.Role != consensus.Leader || m.Term <= vote.Leader.Term || m.Elections != 1 {
+				t.Fatalf("after a restart node %d is a %v with vote %v after %d elections, want it to lead after %v",
 					id, m.Role, m.Vote, m.Elections, vote)
 			}
+			vote = m.Vote
 		}
 		c.Agree(4)
 		for id, cfg := range c.Configs {
@@ -70,8 +72,8 @@ func TestLeaderResumesAfterACleanRestart(t *testing.T) {
 	})
 }
 
-// TestRestoredLeaderWaitsForAQuorum: a cleanly closed leader resumes without an election once a
-// quorum has confirmed that it has the newest entries.
+// TestRestoredLeaderWaitsForAQuorum: a former leader is elected again once a quorum is back, even
+// if no node campaigns on a timeout.
 func TestRestoredLeaderWaitsForAQuorum(t *testing.T) {
 	testbed.Virtually(t, testRestoredLeaderWaitsForAQuorum)
 }
@@ -97,7 +99,7 @@ func testRestoredLeaderWaitsForAQuorum(t *testing.T) {
 		}
 	}
 	m, err := c.Nodes[id].Wait(t.Context(), engine.All(engine.RoleIs(engine.RoleLeader), engine.Established(), engine.QuorumWithin(time.Hour)))
-	if err != nil || m.Elections != 0 {
+	if err != nil || m.Elections != 1 {
 		t.Errorf("%v, %+v after %d elections", err, m.Office, m.Elections)
 	}
 }

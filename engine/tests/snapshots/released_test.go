@@ -263,14 +263,13 @@ func openFiles(t *testing.T, dir string) {
 	n.must(json.Unmarshal(read("expect.json"), &want))
 	log, state := strings.Split(string(read("log.txt")), "\n"), string(read("state.txt"))
 
-	// The leader goes on with its leadership, which only a sealed log allows, and others who know
-	// of nothing that came later.
+	// The leader finds its vote, and so campaigns at once.
 	n.open(want.Leader)
 	for _, id := range []codec.NodeID{1, 2, 4, 5} {
 		n.open(id)
 	}
 	m, err := n.rafts[want.Leader].Wait(n.ctx, engine.RoleIs(engine.RoleLeader))
-	if err != nil || m.Term != want.Term {
+	if err != nil || m.Term <= want.Term {
 		t.Fatalf("node %d was closed as leader of term %d, and is %v of term %d (%v)", want.Leader, want.Term, m.Role, m.Term, err)
 	}
 	if !reflect.DeepEqual(m.Membership.Membership, want.Membership) {

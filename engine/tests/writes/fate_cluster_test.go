@@ -115,7 +115,7 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 	add("context.Canceled", func() error { return leader.TransferLeadership(ended, 0) })
 	add("context.Canceled", func() error { return leader.Trigger().Purge(ended, 1) })
 	add("context.Canceled", change(ended, leader, engine.SetNode(self)))
-	add("context.DeadlineExceeded", func() error { return testbed.Err(leader.Wait(soon(), engine.TermAtLeast(99))) })
+	add("context.DeadlineExceeded", func() error { return testbed.Err(leader.Wait(soon(), engine.TermAtLeast(1<<50))) })
 	add("ErrMembership", change(ctx, leader, engine.SetConfigs()))
 	add("IntersectionError", change(ctx, leader, engine.SetQuorum(flexible)))
 	add("ErrNotMember", change(ctx, leader, engine.Remove(77)))

@@ -121,7 +121,7 @@ func (c *copyable) read(id engine.NodeID) int64 {
 }
 
 // fork lets node 1 write with some nodes, restores the given ones, and lets it write other entries
-// under the same log IDs with others. The first history sums to 120, and the second to 80.
+// with others. The first history sums to 120, and the second to 80.
 func (c *copyable) fork(first, restored, second []engine.NodeID) {
 	c.open(1, 2, 3)
 	c.Form(c.nodes[1:]...)
@@ -141,9 +141,9 @@ func (c *copyable) fork(first, restored, second []engine.NodeID) {
 	c.write(2, 30)
 }
 
-// This pins a limit under "Older copies" in the manual.
-func TestDivergenceIsFoundOnlyWithDigests(t *testing.T) {
-	for name, want := range map[string]int64{"kept": -1, "lost": 120} {
+// The node with the abandoned history serves no reads, even without its digests.
+func TestDivergenceIsFoundWithoutDigests(t *testing.T) {
+	for _, name := range []string{"kept", "lost"} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
 			c := newCopyable(t, func(cfg *engine.Config) { cfg.Snapshot.Entries, cfg.Keep.Entries = 18, 2 })
 			c.fork([]engine.NodeID{1, 2, 3}, []engine.NodeID{1, 2}, []engine.NodeID{1, 2})
@@ -159,15 +159,14 @@ func TestDivergenceIsFoundOnlyWithDigests(t *testing.T) {
 			c.open(1, 2)
 			c.read(1)
 			c.open(3)
-			if got := c.read(3); got != want || c.read(1) != 80 {
-				t.Errorf("node 3 reads %d and node 1 reads %d, want %d and 80", got, c.read(1), want)
+			if got := c.read(3); got != -1 || c.read(1) != 80 {
+				t.Errorf("node 3 reads %d and node 1 reads %d, want no answer and 80", got, c.read(1))
 			}
 		})
 	}
 }
 
-// This pins another one.
-func TestWitnessRefusesADivergedVoterUntilBothRestart(t *testing.T) {
+func TestWitnessRefusesADivergedVoterAcrossRestarts(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := newCopyable(t, func(cfg *engine.Config) { cfg.Witness = cfg.NodeID == 3 })
 		c.fork([]engine.NodeID{1, 2}, []engine.NodeID{1}, []engine.NodeID{1, 3})
@@ -175,8 +174,8 @@ func TestWitnessRefusesADivergedVoterUntilBothRestart(t *testing.T) {
 		for step, id := range []engine.NodeID{2, 3, 2} {
 			c.close(id)
 			c.open(id)
-			if got, want := c.read(2), []int64{-1, -1, 120}[step]; got != want {
-				t.Errorf("after start %d, node 2 reads %d, want %d", step+1, got, want)
+			if got := c.read(2); got != -1 {
+				t.Errorf("after start %d, node 2 reads %d, want no answer", step+1, got)
 			}
 		}
 	})
