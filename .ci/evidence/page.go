@@ -130,7 +130,7 @@ func injected(o *output) []string {
 		took += d
 	}
 	return []string{"1 run, " + o.count(`(?m)^(\d+) nodes`) + " nodes", hours(took.Hours()), "", o.count(`Proven: all ([\d,]+) acknowledged writes`),
-		o.count(`(?:kill|power)-\w+(?: +\d+ +(\d+))?`), o.count(`restored-backup(?: +(\d+))?`)}
+		o.count(`(?:kill|power)-\w+(?: +\d+ +(\d+))?`), o.count(`restored-\w+(?: +(\d+))?`)}
 }
 
 func hours(h float64) string {

@@ -75,6 +75,7 @@ func Kinds() []*Kind {
 		{Name: "leave-group", About: "with --groups: a node is removed from a group, deletes it, and is added again", inject: leaveGroup},
 		{Name: "exchange-crash", About: "a node is removed and a new one added while the leader is killed repeatedly", inject: exchangeAmidCrashes},
 		{Name: "restored-backup", About: "the leader or a minority is restored from an older backup; a node that the engine refuses is replaced", inject: restoredBackup},
+		{Name: "restored-volume", About: "a node is killed, and returns from a copy that was taken while it ran", inject: restoredVolume},
 		{Name: "import-beside-old", About: "a second cluster is made from an export, while some of its nodes start with old directories, older exports or Initialize", inject: importBesideOld},
 		{Name: "upgrades", About: "nodes of an older build (--from) are upgraded to this one, one after the other", inject: upgrade},
 	}

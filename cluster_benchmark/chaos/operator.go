@@ -182,7 +182,7 @@ func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 		stopAll,
 		func() error { return atOnce(down, s.testbed.Backup) },
 		func() error { return s.recover(ctx) },
-		// Make the original leader lead again: only a former leader might resume its old term.
+		// Make the original leader lead again: its copy then lacks a leadership of its own.
 		func() error { return s.lead(ctx, s.leader) },
 		func() error { return s.writeOn(ctx, 1+s.random.IntN(entriesMax)) },
 		stopAll,
@@ -202,6 +202,31 @@ func restoredBackup(ctx context.Context, s *injection) (string, healer, error) {
 		hold(ctx, time.Duration(s.random.Int64N(int64(2*electionMin))))
 	}
 	return fmt.Sprintf("hosts %v restored, hosts %v %s", restored, down, how), heal, nil
+}
+
+// restoredVolume copies the directory of a running node, waits for more writes, kills the node, and
+// starts it from the copy at once. All others keep running, so the node must catch up.
+func restoredVolume(ctx context.Context, s *injection) (string, healer, error) {
+	if err := s.testbed.CanBackUp(); err != nil {
+		return "", nil, err
+	}
+	n := s.leader
+	if s.random.IntN(2) == 0 {
+		n = s.some(1, s.leader)[0]
+	}
+	for _, do := range []func() error{
+		func() error { return s.testbed.BackupRunning(n) },
+		func() error { return s.writeOn(ctx, 1+s.random.IntN(entriesMax)) },
+		func() error { return s.kill(n) },
+		func() error { return s.testbed.Restore(n) },
+		func() error { return s.start(n) },
+	} {
+		if err := do(); err != nil {
+			return "", nil, err
+		}
+	}
+	s.hits = 1
+	return hostNames([]int{n}), nil, nil
 }
 
 // lead makes the node on a host the leader of the fault's group.

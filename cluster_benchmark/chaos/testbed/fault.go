@@ -232,6 +232,17 @@ func (b *Testbed) Backup(number int) error {
 	return b.whileDown(number, "back up", func(n *node) error { return duplicate(n.dir, b.backup(number)) })
 }
 
+// BackupRunning is [Testbed.Backup] for a node that goes on running. Its process is halted during
+// the copy, which then shows one moment, like the snapshot of a volume.
+func (b *Testbed) BackupRunning(number int) error {
+	if _, err := b.Begin(Halted, number); err != nil {
+		return err
+	}
+	_, err := b.on(number, "back up", func(n *node) (int, error) { return 0, duplicate(n.dir, b.backup(number)) })
+	_, resumeErr := b.End(Halted, number)
+	return errors.Join(err, resumeErr)
+}
+
 // Restore replaces a stopped node's data with its backup and syncs it. The node may refuse to run
 // on that data, so until [Testbed.Clear] is called, [Testbed.Ends] does not report its exits as
 // unexpected.
