@@ -20,14 +20,15 @@ fi
 mkdir -p kv-certificates
 cd kv-certificates
 
-newKey="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
-[ -e authority.pem ] || openssl req -x509 $newKey -days 7300 -subj /CN=authority \
+certify() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "$@"; }
+
+[ -e authority.pem ] || certify -days 7300 -subj /CN=authority \
     -addext subjectAltName=URI:spiffe://cluster.local -addext keyUsage=critical,keyCertSign \
     -keyout authority.key -out authority.pem
 
 # issue NAME ROLE writes NAME.pem, with a certificate, its key and the authority.
 issue() {
-    openssl req -x509 $newKey -days 3650 -subj "/CN=$1" -CA authority.pem -CAkey authority.key \
+    certify -days 3650 -subj "/CN=$1" -CA authority.pem -CAkey authority.key \
         -addext "subjectAltName=URI:spiffe://cluster.local/millrace/$cluster/$2" \
         -addext basicConstraints=critical,CA:FALSE -addext keyUsage=critical,digitalSignature \
         -addext extendedKeyUsage=serverAuth,clientAuth -keyout "$1.key" -out "$1.crt"
