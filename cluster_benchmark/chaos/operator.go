@@ -52,16 +52,14 @@ func (s *injection) restart(ctx context.Context, n int) error {
 	return s.recover(ctx)
 }
 
-// upgrade restarts each node that runs the older build with the current build. If there is no such
-// node, it first replaces a node with one that runs the older build.
+// upgrade restarts each node that runs the older build with the current build. That can't be
+// repeated, since the cluster then rises to a protocol level that the older build may lack.
 func upgrade(ctx context.Context, s *injection) (string, healer, error) {
 	if s.opts.From == "" {
 		return "", nil, fmt.Errorf("no older program is given (--from): %w", testbed.ErrCantTry)
 	}
 	if !slices.ContainsFunc(s.hosts, func(one *host) bool { return one.old }) {
-		if err := s.replace(ctx, s.some(1)[0]); err != nil {
-			return "", nil, err
-		}
+		return "", nil, fmt.Errorf("all nodes are upgraded: %w", testbed.ErrCantTry)
 	}
 	var upgraded []int
 	for _, one := range s.hosts {

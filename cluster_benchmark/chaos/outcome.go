@@ -43,7 +43,7 @@ func (o *Outcome) err() error {
 		errs = append(errs, fmt.Errorf("%w: %s", ErrNoProof, why))
 	}
 	for _, k := range o.Kinds {
-		if k.Cant != nil && len(o.Options.Faults) > 0 {
+		if k.Cant != nil && k.Injected == 0 && len(o.Options.Faults) > 0 {
 			errs = append(errs, fmt.Errorf("%w: %s was asked for: %w", ErrNoProof, k.Name, k.Cant))
 		}
 		if k.Injected > 0 && k.Hits == 0 {
@@ -110,7 +110,7 @@ func (o *Outcome) tables() (calls, tried, untried *report.Table) {
 	}
 	for _, k := range o.Kinds {
 		switch {
-		case k.Cant != nil:
+		case k.Cant != nil && k.Injected == 0:
 			untried.Add(k.Name, k.About, k.Cant.Error())
 		case k.Injected == 0:
 			untried.Add(k.Name, k.About, "the time was up")
