@@ -359,7 +359,8 @@ func TestLaneByKind(t *testing.T) {
 		if kind.Lane() != want[kind] {
 			t.Errorf("%v travels on the %v lane, want %v", kind, kind.Lane(), want[kind])
 		}
-		if _, frame, data := takesBody(kind); kind.Lane() == LaneControl && (frame || data) {
+		// The body of epochs is only a list of voters, and must arrive before the answer to a greeting.
+		if _, frame, data := takesBody(kind); kind.Lane() == LaneControl && (frame || data) && kind != MessageEpochs {
 			t.Errorf("%v has a body and travels on the %v lane", kind, LaneControl)
 		}
 	}

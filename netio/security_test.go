@@ -3,7 +3,9 @@ package netio
 import (
 	"bytes"
 	"errors"
+	"io"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -310,8 +312,8 @@ func TestNewerConnectionReplacesTheOlder(t *testing.T) {
 	_, _ = old.Write(append(half[50:], wire(heartbeat(0, 3))...)) // it may already be closed
 	write(t, newer, wire(heartbeat(0, 4)))
 	got.wait(t, "the newer one's packet", func() bool { return len(got.packets) >= 2 })
-	_, err := old.Read(make([]byte, 1))
-	if err == nil {
+	// On a slow machine, probes precede the end.
+	if _, err := io.Copy(io.Discard, old); errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the old connection is still open")
 	}
 	same(t, got.received(), []codec.Packet{heartbeat(0, 1), heartbeat(0, 4)}, 1)

@@ -33,7 +33,7 @@ func TestOnlyVoterStartsEarly(t *testing.T) {
 		"within reach of peers":     {st: crashed(alone), adjust: func(c *Config) { c.Unreachable = false }, after: redial},
 		"alone by its snapshot":     {st: withSnapshot(crashed(joint), alone), after: soon},
 		"not alone by its snapshot": {st: withSnapshot(crashed(alone), joint)},
-		"joint with other voters":   {st: crashed(joint)},
+		"joint with other voters":   {st: logOf(asked(1, 1), joint)},
 		"owes a lease":              {st: logOf(won(1, 2), alone, won(1, 2).Leader)},
 		"lacks a committed entry":   {st: crashed(alone), adjust: func(c *Config) { c.Committed = later }},
 		"restored from an old copy": {st: crashed(alone), adjust: func(c *Config) { c.Floor = MoreThanAny }},

@@ -184,7 +184,7 @@ func (p *dumper) entry(e *engine.Entry, committed bool) error {
 	if len(data) > 0 {
 		about += p.inText(data)
 	}
-	line := fmt.Sprintf("%8d  %-8v  %-10s  %s", e.ID.Index, e.ID.Leader, e.Kind, oneLine(about))
+	line := fmt.Sprintf("%8d  %-17v  %-10s  %s", e.ID.Index, e.ID.Leader, e.Kind, oneLine(about))
 	_, err := fmt.Fprintln(p.out, strings.TrimRight(line, " "))
 	return err
 }

@@ -289,13 +289,13 @@ export
 	out, _ = millrace(t, 0, "dump", data)
 	id := fmt.Sprint(uint64(session.ID()))
 	wants(t, strings.ReplaceAll(golden(dir, out), id, "SESSION"), `snapshot up to entry T1-N1-5, 40B of state, 27B of sessions
-       1  T0-N0     membership  majority of [1], 1 at ADDRESS
-       2  T1-N1     blank
-       3  T1-N1     membership  majority of [1], 1 at ADDRESS
-       4  T1-N1     normal      Grüße <b>
-       5  T1-N1     normal      zwei\nZeilen
-       6  T1-N1     session     SESSION register
-       7  T1-N1     session     SESSION command 1: hex:ff00
+       1  T0-N0              membership  majority of [1], 1 at ADDRESS
+       2  T1-N1  blank
+       3  T1-N1  membership  majority of [1], 1 at ADDRESS
+       4  T1-N1  normal      Grüße <b>
+       5  T1-N1  normal      zwei\nZeilen
+       6  T1-N1  session     SESSION register
+       7  T1-N1  session     SESSION command 1: hex:ff00
 `)
 	out, _ = millrace(t, 0, "dump", data, "--json", "--from", "5", "--to", "7")
 	_, entries, _ := strings.Cut(out, "\n")
