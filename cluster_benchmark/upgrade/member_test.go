@@ -31,10 +31,13 @@ type setup struct {
 	EntryTime            time.Duration
 	EventLoops           int
 	ProtocolLevel        engine.Level
-	TLS                  *engine.TLS
+	TLS                  *tlsFiles
 	Join                 []string
 	MemberData           string
 }
+
+// tlsFiles has the fields of [engine.TLS] that JSON can carry.
+type tlsFiles struct{ Certificate, Key, Authorities string }
 
 // node is a node, whose process is replaced now and then.
 //
@@ -79,7 +82,7 @@ func (n *node) useTLSInLoops(t *testing.T, authority *trust.Authority) {
 	must(t, err)
 	files, err := issued.Write(t.TempDir(), "node", authority)
 	must(t, err)
-	n.setup.TLS = &engine.TLS{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
+	n.setup.TLS = &tlsFiles{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
 	n.setup.EventLoops = 1
 }
 

@@ -175,6 +175,9 @@ func (c *Core) message(in *Input) {
 		c.tell(Event{Kind: PeerDisagrees, Peer: in.Peer})
 		return
 	}
+	if c.role != Leader && in.Message.Kind == codec.MessageHeartbeatReply {
+		c.noteLateAnswer(&in.Message)
+	}
 	if handle := messageTable[c.role][in.Message.Kind]; handle != nil {
 		handle(c, in)
 	}

@@ -55,10 +55,7 @@ func (c *Core) checkQuorum() bool {
 	l := &c.lead
 	wasPaused := c.now > c.due && time.Duration(c.now-c.due) > c.cfg.HeartbeatInterval
 	if wasPaused {
-		if answered := c.quorumAnswered(); answered > l.graceFor {
-			l.graceFor, l.graceEnd = answered, c.now.Add(2*c.cfg.HeartbeatInterval)
-			l.quorumDue = max(l.quorumDue, l.graceEnd)
-		}
+		c.grantGrace(2 * c.cfg.HeartbeatInterval)
 	}
 	if c.now < l.quorumDue {
 		return true
@@ -136,4 +133,12 @@ func (c *Core) peerEnded(in *Input) {
 	}
 	c.election.hurry = c.cfg.HeartbeatInterval
 	c.election.reset(c)
+}
+
+// grantGrace postpones the next check of the quorum, once for each time that a quorum has answered.
+func (c *Core) grantGrace(d time.Duration) {
+	if l, answered := &c.lead, c.quorumAnswered(); answered > l.graceFor {
+		l.graceFor, l.graceEnd = answered, c.now.Add(d)
+		l.quorumDue = max(l.quorumDue, l.graceEnd)
+	}
 }

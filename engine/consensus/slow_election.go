@@ -13,7 +13,8 @@ import (
 //   - A node that has waited long for its vote to become durable, or for a grant, lengthens its
 //     election timeouts. Otherwise it would give up before the grants arrive, or campaign against a
 //     rival that is still waiting for a disk. That ends once a leader has committed an entry.
-//   - The winner of a slow campaign waits as long again for the first answers of a quorum.
+//   - The winner of a slow campaign waits as long again for the first answers of a quorum. So
+//     does one whose previous leadership has ended before they came.
 //
 // Neither changes a lease. That begins with an answered message, and lasts no longer than before.
 
@@ -48,6 +49,14 @@ func (c *Core) noteLateGrant(m *codec.Message) {
 	ofThisLife := Instant(m.Stamp) <= c.election.began
 	if isGrant && givenUp && ofThisLife {
 		c.noteElectionTime(Instant(m.Stamp))
+	}
+}
+
+// noteLateAnswer learns from an answer to an earlier leadership of this node, which has ended for lack
+// of it. A leader that needs no slow disk to be elected may still need one to commit.
+func (c *Core) noteLateAnswer(m *codec.Message) {
+	if e := &c.election; m.Vote.Leader.Node == c.cfg.Node && m.Stamp > 0 {
+		e.answerTook = max(e.answerTook, c.slowPart(time.Duration(c.now-Instant(m.Stamp))))
 	}
 }
 

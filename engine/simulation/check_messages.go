@@ -191,6 +191,7 @@ func (k *checker) asked(n *node, have *seen) {
 		return
 	}
 	sooner, later := out.Deadline < have.deadline, out.Deadline > have.deadline && n.flushedSeq == have.flushed
+	later = later && !n.core.Postpones(n.now) // an only voter waits for a node that has just reached it
 	if st.Vote != have.vote || st.Role != have.role || out.Write.Seq != 0 || st.Elections != have.elections || sooner || later {
 		k.s.violate("node %d, after a pre-vote for %v, changes: vote %v was %v, role %v was %v, write %d, deadline %d was %d",
 			n.id, n.in.Message.Vote, st.Vote, have.vote, st.Role, have.role, out.Write.Seq, out.Deadline, have.deadline)

@@ -177,14 +177,3 @@ func (n *node) promised(id codec.LogID, to *node) bool {
 	former := n.lostLog != nil && n.lostLog.holds(id)
 	return n.ghost.disk.holds(id) || former && (n.leftBy.IsZero() || !to.ghost.mem.holds(n.leftBy))
 }
-
-// allHold reports whether every node except but has every committed entry durably.
-func (s *run) allHold(but *node) bool {
-	last := len(s.check.committed)
-	for _, n := range s.nodes {
-		if n != but && !n.lost() && (last == 0 || !n.ghost.disk.holds(s.check.committed[last-1].id)) {
-			return false
-		}
-	}
-	return true
-}

@@ -84,6 +84,14 @@ func NewRegistry(self codec.NodeID, log Log) *Registry {
 	return r
 }
 
+// HasPeers reports whether another node has ever connected.
+func (r *Registry) HasPeers() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, hasSelf := r.nodes[r.self]
+	return len(r.nodes) > 1 || (len(r.nodes) == 1 && !hasSelf)
+}
+
 // Verify reports whether a connection from a node with this incarnation is acceptable. It is if one
 // group accepts it; the others then ignore the node's packets.
 func (r *Registry) Verify(id codec.NodeID, disk codec.Incarnation) error {

@@ -109,7 +109,9 @@ func (s *silenceWatch) round() {
 	} else {
 		s.peers = nil
 	}
-	s.checkLeader()
+	if !r.core.Postpones(r.now) { // an only voter waits on purpose
+		s.checkLeader()
+	}
 }
 
 // deadline returns the latest time for the next round. A node that can't be elected has no timer of

@@ -35,7 +35,7 @@ var treatments = map[treatment]map[string]string{
 		"removal":      "number",
 		"members":      "connected moves",
 		"Core":         "cfg rng now due out events told malformed waitingSince resumeAt resumeWait ended members before",
-		"election":     "timeout deadline began voteWaitsSince slowness heardAt unanswered witness witnessLog",
+		"election":     "timeout deadline began voteWaitsSince answerTook slowness heardAt unanswered witness witnessLog",
 		"leadership":   "matches matchesScratch answered answeredScratch heartbeatAt maintainAt quorumDue heldAtEnd",
 		"progress":     "window catchUp ackTime sentCommit missedCommit",
 		"memberRecord": "membership",
