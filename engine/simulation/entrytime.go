@@ -215,6 +215,8 @@ func (k *checker) checkWrittenTime(n *node, own *nodeTime, millis int64) {
 	switch s.clockFault() {
 	case clockJumps:
 		mayLeap = onlyVoter || len(t.jumped) > 1
+	case clockYearsAhead: // restored disks may have lost the first time
+		mayLeap = len(k.histories) > 1 && n.applier.Time() == 0
 	case clockOneAhead:
 		mayLeap = onlyVoter || (unanswered && n.applier.Time() == 0)
 	}

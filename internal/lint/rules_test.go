@@ -158,7 +158,6 @@ var sleepFiles = map[string]string{
 	"engine/tests/lifetime/life_test.go":                  "lets weeks pass, in virtual time",
 	"engine/tests/lifetime/lifetime_test.go":              "lets hosts come to rest, in virtual time",
 	"engine/tests/snapshots/large_test.go":                "waits for elections, in virtual time",
-	"engine/tests/membership/restart_test.go":             "keeps a node away, in virtual time",
 	"engine/tests/snapshots/reboot_test.go":               "keeps a node away for minutes, in virtual time",
 	"engine/tests/snapshots/copies_test.go":               "waits for elections, in virtual time",
 	"engine/tests/sites/shards_test.go":                   "a state machine that takes its time, in virtual time",
