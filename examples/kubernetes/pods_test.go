@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
@@ -397,9 +398,11 @@ func (p *pods) checkAccess(pod int) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(file)
-	dial := func(network, _ string) (net.Conn, error) { return net.Dial(network, p.http[pod]) }
+	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, network, p.http[pod])
+	}
 	for want, shown := range map[int][]tls.Certificate{http.StatusOK: {own}, 0: nil} {
-		transport := &http.Transport{Dial: dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: shown}}
+		transport := &http.Transport{DialContext: dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: shown}}
 		if got := get(&http.Client{Transport: transport}, "https://kv-clients:8001/kv?key=color"); got != want {
 			p.Errorf("with %d certificates, a read gets the status %d, want %d", len(shown), got, want)
 		}
