@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -64,6 +65,25 @@ type Membership struct {
 	// it when a feature needs that and all members are ready. It never decreases, and changes of
 	// the membership keep it.
 	Level Level
+	// RuleVersion is that of the commands after this membership; 0 means 1. It never decreases either,
+	// and needs [RuleVersionLevel].
+	RuleVersion RuleVersion
+}
+
+// RuleVersion numbers the versions of a state machine's rules, from 1 on.
+type RuleVersion uint32
+
+// RuleVersionLevel is the protocol level from which a group can have other versions than 1.
+const RuleVersionLevel = Level6
+
+// RequiredVersion returns the version that every state machine must have.
+func (m *Membership) RequiredVersion() RuleVersion { return max(m.RuleVersion, 1) }
+
+// InheritVersion gives a new cluster's membership the version of the state with which it begins.
+func (m *Membership) InheritVersion(v RuleVersion) {
+	if v > m.RequiredVersion() {
+		m.Level, m.RuleVersion = max(m.Level, RuleVersionLevel), v
+	}
 }
 
 // RequiredLevel returns the protocol level that every member must have.
@@ -134,6 +154,9 @@ func (m *Membership) Validate() error {
 	}
 	if m.Level >= LevelEnd {
 		return fmt.Errorf("membership: protocol level %d, want at most %d", m.Level, LevelEnd-1)
+	}
+	if m.RuleVersion != 0 && m.Level < RuleVersionLevel {
+		return fmt.Errorf("membership: rule version %d at protocol level %d, want level %d", m.RuleVersion, m.RequiredLevel(), RuleVersionLevel)
 	}
 	if len(m.Nodes) > MembershipNodesMax {
 		return fmt.Errorf("membership: %d nodes, limit %d", len(m.Nodes), MembershipNodesMax)
@@ -237,6 +260,7 @@ func (m *Membership) Clone() Membership {
 // Flags of a membership and of a node.
 const (
 	flagTransient = 1 << 0
+	flagVersion   = 1 << 1 // a rule version follows; from level 6 on
 	flagWitness   = 1 << 0
 	flagPromote   = 1 << 1
 	flagLeaving   = 1 << 2
@@ -252,7 +276,7 @@ func bit(on bool, mask byte) byte {
 }
 
 // AppendMembership appends the encoding of a valid membership: version, level (in version 2), mode,
-// flags, configs (voters, quorum system), nodes (ID, priority, flags, incarnation if set, address,
+// flags, rule version if set, configs (voters, quorum system), nodes (ID, priority, flags, incarnation if set, address,
 // data if set). Counts, IDs and thresholds are uvarints. It has no checksum, because it is part of
 // a frame.
 func AppendMembership(dst []byte, m *Membership) []byte {
@@ -261,7 +285,10 @@ func AppendMembership(dst []byte, m *Membership) []byte {
 	} else {
 		dst = append(dst, MembershipVersion)
 	}
-	dst = append(dst, byte(m.Mode), bit(m.Transient, flagTransient))
+	dst = append(dst, byte(m.Mode), bit(m.Transient, flagTransient)|bit(m.RuleVersion != 0, flagVersion))
+	if m.RuleVersion != 0 {
+		dst = binary.AppendUvarint(dst, uint64(m.RuleVersion))
+	}
 	dst = binary.AppendUvarint(dst, uint64(len(m.Configs)))
 	for i := range m.Configs {
 		dst = appendIDs(dst, m.Configs[i].Voters)
@@ -294,7 +321,13 @@ func ReadMembership(src []byte) (Membership, int, error) {
 		return Membership{}, 0, err
 	}
 	m := Membership{Mode: VoteMode(r.byte()), Level: level}
-	m.Transient = r.flags(flagTransient) != 0
+	own := r.flags(flagTransient | bit(level >= RuleVersionLevel, flagVersion))
+	m.Transient = own&flagTransient != 0
+	if own&flagVersion != 0 {
+		version := r.uvarint()
+		r.require(version > 0 && version <= math.MaxUint32)
+		m.RuleVersion = RuleVersion(version)
+	}
 	for range r.count(MembershipConfigsMax) {
 		m.Configs = append(m.Configs, VoterConfig{Voters: readIDs(&r), Quorum: readQuorum(&r)})
 	}

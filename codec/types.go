@@ -177,7 +177,10 @@ func (k EntryKind) Commands() bool { return k == EntryNormal || k == EntrySessio
 type Entry struct {
 	ID   LogID
 	Kind EntryKind
-	Data []byte
+	// RuleVersion is the version of the rules under which the entry must be applied. Only a state
+	// machine gets it: see Versioned in package engine. Frames don't contain it.
+	RuleVersion RuleVersion
+	Data        []byte
 	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Only a
 	// state machine gets it, and only if the cluster keeps the time: see Config.EntryTime in
 	// package engine. Otherwise it is zero. Frames don't contain it.

@@ -15,7 +15,7 @@ import (
 func TestWriteRowsOutrunsTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := site.New(t, site.Spec{ApplyTime: time.Millisecond})
-		s.Adjust = func(cfg *engine.Config) { cfg.IntakeBytesMax = 1 << 20 }
+		s.Adjust = func(cfg *engine.Config) { cfg.IntakeBytesMax, cfg.Compare = 1<<20, engine.CompareOff }
 		leader := s.Start(1)[0]
 		before := leader.Metrics().Applied
 

@@ -95,7 +95,7 @@ func TestConfigRefusals(t *testing.T) {
 		{"Listen", func(c *Config) { c.Transport = netio.NewNetwork().Transport(1, "c", codec.Incarnation{1}) },
 			"Listen is " + listen + `, want "" when a Transport is given`},
 		{"Compression", func(c *Config) { c.Compression = 3 }, "Compression is Compression(3), want none, s2 or zstd"},
-		{"Compare", func(c *Config) { c.Compare = 3 }, "Compare is Comparison(3), want CompareOff, CompareResults or CompareDigests"},
+		{"Compare", func(c *Config) { c.Compare = 7 }, "Compare is Comparison(7), want CompareOff, CompareResults or CompareDigests"},
 		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 7 }, "ProtocolLevel is 7, want 5 to 6, or 0 for the highest"},
 		{"ProtocolLevel", func(c *Config) { c.ProtocolLevel = 4 }, "ProtocolLevel is 4, want 5 to 6, or 0 for the highest"},
 		{"ElectionTimeoutMin", func(c *Config) { c.ElectionTimeoutMin = -1 }, "ElectionTimeoutMin is -1ns, want a duration above 0"},
@@ -184,7 +184,7 @@ func TestConfigRefusals(t *testing.T) {
 	// Every field has a range, but for those that take any value.
 	anything := map[string]bool{"Insecure": true, "Log": true, "Transport": true, "Seed": true, "Logger": true,
 		"Switches": true, "NoLeaderRestore": true, "NoAdaptiveAdmission": true, "Clock": true, "AllowLogReversion": true, "Witness": true,
-		"Keep": true, "SnapshotFS": true, "LeaseReads": true, "Stages": true, "SyncTime": true, "ApplyTime": true, "Observers": true, "SpareBytes": true, "NoTransferOnClose": true,
+		"Keep": true, "RuleVersionMax": true, "SnapshotFS": true, "LeaseReads": true, "Stages": true, "SyncTime": true, "ApplyTime": true, "Observers": true, "SpareBytes": true, "NoTransferOnClose": true,
 		"fs": true, "windowInBytes": true, "keepsForMembers": true, "generatedID": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 		if tested[f.Name] == anything[f.Name] {

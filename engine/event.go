@@ -263,14 +263,12 @@ type PeerRefused struct {
 type Removed struct{ LogID LogID }
 
 // StatesDiverged: the state machines of nodes differ; see [Config].Compare. The leader reports it
-// if one node differs from all others, and every node reports it if it is unknown which of them are
-// right.
+// if one node differs from all others, and the nodes that differ report it too if there are
+// several, or no others.
 type StatesDiverged struct {
-	// Alone is the node that differs from all others, and stops. It is 0 if it is unknown which
-	// nodes are right.
+	// Alone is the node that differs from all others, 0 if there is no such node.
 	Alone NodeID
-	// First and Last bound the entries at one of which the states diverged. First is 1 if they may
-	// have diverged before the compared entries.
+	// First and Last bound the entries at one of which the states diverged.
 	First, Last Index
 }
 

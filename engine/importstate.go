@@ -139,6 +139,7 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 		if s.Clock, err = pipeline.OnlyTime(export.Sessions()); err != nil {
 			return s, err
 		}
+		s.Version = base.Membership.Membership.RuleVersion
 		if s.Clock != nil {
 			s.Level = snapshots.InheritedLevel(&base.Membership.Membership)
 		}
@@ -155,7 +156,11 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 	if !isSnapshotter {
 		return s, fmt.Errorf("%T is %w", given.StateMachine, ErrNotSnapshotter)
 	}
-	return s, c.checkLevel(s.Level)
+	has := pipeline.VersionsOf(snapshotter)
+	if s.Version = max(s.Version, has.Oldest); s.Version > 1 {
+		s.Level = codec.RuleVersionLevel
+	}
+	return s, cmp.Or(checkVersions(has, snapshotter), has.Check(c.NodeID, s.Version), c.checkLevel(s.Level))
 }
 
 // futureTransport stands for the transport of a node that is not open yet, to check addresses.

@@ -35,6 +35,11 @@ type Metrics struct {
 
 	// Levels are the protocol levels of the node and of its cluster.
 	Levels Levels
+	// RuleVersions are those of the state machine and the group.
+	RuleVersions RuleVersions
+	// Diverged says where this node's state machine first differed from the leader's records, nil if
+	// it has not. A leader reports that of a follower if several differ; see [Config].Compare.
+	Diverged *DivergedError
 
 	// Membership is the effective membership, as returned by [Raft.Membership].
 	Membership EffectiveMembership
@@ -195,7 +200,7 @@ type Counts struct {
 	// something that the protocol rules out.
 	Malformed uint64
 	Disagreed uint64 // packets dropped because the sender has another vote mode
-	// Agreed counts the comparisons in which this node's state machine agreed with others; see
+	// Agreed counts the records in the log with which this node's state machine agreed; see
 	// [Config].Compare.
 	Agreed uint64
 }
@@ -308,9 +313,13 @@ func (l *loop) collect() Metrics {
 	if !m.LeaderHeard {
 		m.Absent = l.Member.Absent()
 	}
+	m.Snapshots.KeepIsSet = !l.cfg.keepsForMembers
 	m.Levels.Node = l.Member.Level(l.cfg.NodeID)
+	own := l.Member.Versions()
+	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: l.cfg.RuleVersionMax}
+	m.Diverged = l.Member.Difference()
 	if members := core.Membership(); members != nil {
-		m.Levels.Cluster = members.RequiredLevel()
+		m.Levels.Cluster, m.RuleVersions.Group = members.RequiredLevel(), members.RequiredVersion()
 	}
 	m.Lags = Lags{
 		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index),

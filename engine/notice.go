@@ -124,9 +124,9 @@ func (l *loop) reportNode(n event.Notice) {
 		l.emit(StatesDiverged{Alone: n.Alone, First: n.First, Last: n.Last})
 		args := []any{"peer", n.Alone, "first", n.First, "last", unlessZero(n.Last)}
 		if n.Alone != 0 {
-			l.logs.stateMachine.Error("peer's state differs from all other nodes: the peer is stopping; replace it", args...)
+			l.logs.stateMachine.Error("peer's state differs from all other nodes: run the same program on it", args...)
 		} else {
-			l.logs.stateMachine.Error("node states have diverged, and it is unknown which is right: check that all nodes run the same program", args...)
+			l.logs.stateMachine.Error("node states have diverged: run the same program on all nodes, or set Config.Compare to CompareOff if results may differ", args...)
 		}
 	default:
 		unknownNotice(n)
@@ -159,6 +159,9 @@ func (l *loop) reportLevel(n event.Notice) {
 	case event.LevelRaisedToNewest:
 		log.Info("raised the cluster's protocol level to 6, which all members support; older versions are now rejected",
 			"entry", n.Membership)
+	case event.VersionRaised:
+		log.Info("raised the version of the state machine's rules, which all members have; programs without it are now rejected",
+			"rules", n.Version, "entry", n.Membership)
 	case event.LevelRaisedForData:
 		log.Info("raised the cluster's protocol level to publish Config.MemberData",
 			"entry", n.Membership)

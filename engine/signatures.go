@@ -52,6 +52,7 @@ func signatures(t reflect.Type) map[string]reflect.Type {
 	add(t.MethodByName("Purged"))
 	add(t.MethodByName("Release"))
 	add(t.MethodByName("Restore"))
+	add(t.MethodByName("RuleVersions"))
 	add(t.MethodByName("Snapshot"))
 	add(t.MethodByName("StartSync"))
 	add(t.MethodByName("Stats"))

@@ -7,7 +7,7 @@ import (
 
 func TestSignaturesCoverAllFeatures(t *testing.T) {
 	ofMachines := []feature{optionalSnapshots, optionalDisk, optionalAdopt, optionalBackground,
-		optionalSize, optionalCheck, optionalTicks}
+		optionalSize, optionalCheck, optionalTicks, optionalVersions}
 	for _, f := range slices.Concat(ofMachines, logPart.features, groupLogPart.features, transportPart.features) {
 		got := signatures(f.is)
 		for m := range f.is.Methods() {

@@ -231,8 +231,8 @@ type (
 	//	}
 	//
 	// Digest returns a number that depends only on the state: nodes that have applied the same
-	// entries must return the same number, also after Restore or Adopt. It is called every few
-	// seconds on the same goroutine as Apply, and delays it, so update the number incrementally in
+	// entries must return the same number, also after Restore or Adopt. It is called a few times
+	// a second on the same goroutine as Apply, and delays it, so update the number incrementally in
 	// Apply instead of reading the whole state.
 	Digester = pipeline.Digester
 
@@ -257,10 +257,11 @@ type (
 	// Entry is a committed entry:
 	//
 	//	type Entry struct {
-	//		ID   LogID
-	//		Kind EntryKind // EntryNormal for a proposal
-	//		Data []byte    // the proposal
-	//		Time time.Time // when the leader proposed it; see below
+	//		ID          LogID
+	//		Kind        EntryKind   // EntryNormal for a proposal
+	//		RuleVersion RuleVersion // under which to apply it; see [Versioned]
+	//		Data        []byte      // the proposal
+	//		Time        time.Time   // when the leader proposed it; see below
 	//	}
 	//
 	// Time is zero unless [Config].EntryTime is set. Every node gets the same value, in UTC and
@@ -464,6 +465,7 @@ type (
 	//		Configs   []VoterConfig // one, or several during a change
 	//		Nodes     []Node        // voters and learners, sorted by ID
 	//		Level     Level         // protocol level that every member must support; 0 means 1
+	//		RuleVersion RuleVersion // of the next commands; 0 means 1. Only the leader sets it.
 	//	}
 	//
 	// Its method Node(id NodeID) (Node, bool) finds a member, IsVoter(id NodeID) bool tells whether
@@ -573,9 +575,8 @@ const (
 	CompareOff = pipeline.CompareOff
 	// CompareResults: the results of their state machines for the same entries. Every node must
 	// return the same bytes for an entry. States that differ but give the same results are not
-	// detected. The comparison covers only the entries since the most recent point at which any
-	// node loaded its state, so a node that starts from a new snapshot hides older differences
-	// between the others.
+	// detected. That includes whatever Tick does, and a Restore that loses a part of the state, until a
+	// result depends on it.
 	CompareResults = pipeline.CompareResults
 	// CompareDigests: the digests that a [Digester] returns.
 	CompareDigests = pipeline.CompareDigests

@@ -134,9 +134,8 @@ func TestCallFillsTwoCacheLines(t *testing.T) {
 
 // BenchmarkResultSums measures the cost of comparing results, per entry.
 func BenchmarkResultSums(b *testing.B) {
-	var s resultSums
 	data := make([]byte, 16)
-	for i := range b.N {
-		s.add(codec.Index(i+1), data)
+	for i := codec.Index(1); b.Loop(); i++ {
+		hashResult(i, data)
 	}
 }

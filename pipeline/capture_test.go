@@ -385,7 +385,7 @@ func TestSessionsThatCanNotBeRead(t *testing.T) {
 	if given, err := SessionsGiven(nil); err != nil || !given.IsZero() {
 		t.Errorf("no sessions: %v, %v", given, err)
 	}
-	if _, err := SessionsGiven([]byte{sessionsVersion + 1}); !errors.Is(err, codec.ErrVersion) {
+	if _, err := SessionsGiven([]byte{sessionsVersion2 + 1}); !errors.Is(err, codec.ErrVersion) {
 		t.Errorf("a later version: %v, want ErrVersion", err)
 	}
 	short := append([]byte{sessionsVersion}, make([]byte, sessionsHeaderSize-2)...)

@@ -114,7 +114,7 @@ type Digester interface {
 	StateMachine
 	// Digest returns a number computed from the state alone: nodes that have applied the same
 	// entries must return the same one, even if one of them got its state by Restore or Adopt. It
-	// is called every few seconds and delays Apply, so update the number in Apply rather than
+	// is called a few times a second and delays Apply, so update the number in Apply rather than
 	// reading the whole state here.
 	Digest() uint64
 }

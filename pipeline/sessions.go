@@ -3,6 +3,7 @@ package pipeline
 import (
 	"encoding/binary"
 	"io"
+	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/pipeline/session"
@@ -19,9 +20,11 @@ type Sessions struct {
 }
 
 // Layout of [Captured].Sessions: version; term, node and index of the last entry that the state
-// machine was given, 8 bytes little endian each; the table.
+// machine was given, 8 bytes little endian each; in version 2, from [RecordLevel] on, the [sums]; the
+// table.
 const (
 	sessionsVersion    = 1
+	sessionsVersion2   = 2
 	sessionsHeaderSize = 25
 )
 
@@ -33,8 +36,13 @@ func sessionsHeader(given codec.LogID) []byte {
 }
 
 func (a *Applier) shareSessions() *Sessions {
+	head := sessionsHeader(a.state.given)
+	if a.state.hasSums() {
+		head[0] = sessionsVersion2
+		head = a.state.sums.appendTo(head)
+	}
 	return &Sessions{
-		head:    sessionsHeader(a.state.given),
+		head:    head,
 		share:   a.state.sessions.Share(),
 		applier: a,
 		table:   a.state.sessions,
@@ -58,6 +66,15 @@ func OnlyTime(sessions []byte) ([]byte, error) {
 	only := session.NewTable()
 	only.SetTime(before.sessions.Time())
 	return only.AppendTo(sessionsHeader(codec.LogID{})), nil
+}
+
+// WithoutSums returns a [Captured].Sessions without what depends on the node's [Comparison] and
+// restarts. The rest is the same on all nodes.
+func WithoutSums(sessions []byte) []byte {
+	if len(sessions) < sessionsHeaderSize+recordSize || sessions[0] != sessionsVersion2 {
+		return sessions
+	}
+	return slices.Concat([]byte{sessionsVersion}, sessions[1:sessionsHeaderSize], sessions[sessionsHeaderSize+recordSize:])
 }
 
 // Size returns the number of bytes that WriteTo writes.

@@ -71,8 +71,8 @@ func lasting(err error) error {
 	return err
 }
 
-// shorten deletes the entries of the newest snapshot from the log, whatever [engine.Config].Keep
-// says, except for those that a peer in reach still lacks. It returns why the log keeps more.
+// shorten deletes the entries of the newest snapshot from the log, except for those that a peer in
+// reach still lacks, and unless the program has set [engine.Config].Keep. It returns why the log keeps more.
 func (h *handler) shorten(ctx context.Context, m *engine.Metrics) (kept string, err error) {
 	upTo := m.Snapshots.Newest.Index
 	for _, p := range m.Peers {
@@ -82,6 +82,9 @@ func (h *handler) shorten(ctx context.Context, m *engine.Metrics) (kept string, 
 	}
 	if upTo <= m.Snapshots.Purged.Index {
 		return "", nil
+	}
+	if m.Snapshots.KeepIsSet {
+		return "Config.Keep asks for them", nil
 	}
 	err = h.node.Trigger().Purge(ctx, upTo)
 	if errors.Is(err, engine.ErrNothingToPurge) {

@@ -46,7 +46,8 @@ func startWatched(t *testing.T) *watched {
 	var members []codec.Node
 	for id := codec.NodeID(1); id <= 3; id++ {
 		cfg := engine.Config{
-			NodeID: id, ClusterID: "watched", Dir: filepath.Join(t.TempDir(), fmt.Sprint(id)), Listen: "127.0.0.1:0", StageInterval: time.Nanosecond,
+			Compare: engine.CompareOff, // a record would move the log between two looks
+			NodeID:  id, ClusterID: "watched", Dir: filepath.Join(t.TempDir(), fmt.Sprint(id)), Listen: "127.0.0.1:0", StageInterval: time.Nanosecond,
 			ElectionTimeoutMin: time.Minute, // keeps the first leader, however slow the machine is
 		}
 		c := NewCollector(&cfg)

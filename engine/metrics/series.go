@@ -110,8 +110,10 @@ func nodeSeries() []series[engine.Metrics] {
 		gauge("forward_limit_bytes", "Limit of millrace_forwarded_bytes, and of millrace_taken_bytes for each peer, above which proposals wait.",
 			func(m *m) float64 { return float64(m.Bounds.ForwardBytesMax) }),
 
-		counter("state_comparisons_agreed", "Comparisons in which the node's state machine agreed with the others; see Config.Compare.",
+		counter("state_comparisons_agreed", "Records in the log with which the node's state machine agreed; see Config.Compare.",
 			func(m *m) float64 { return float64(m.Agreed) }),
+		gauge("state_diverged", "1 if the node's state machine differs from the leader's records, or it leads several that do.",
+			func(m *m) float64 { return truth(m.Diverged != nil) }),
 		counter("proposed_entries", "Entries that the node has proposed as leader.", func(m *m) float64 { return float64(m.Entries) }),
 		counter("proposed_frames", "Batches of entries that the node has proposed as leader.", func(m *m) float64 { return float64(m.Frames) }),
 		counter("read_rounds", "Rounds of messages that confirmed linearizable reads. Many reads can share a round.", func(m *m) float64 { return float64(m.Reads) }),

@@ -34,7 +34,8 @@ func backupCommand() *cobra.Command {
 		Use:   "backup DIRECTORY",
 		Short: "Save the state of a running cluster",
 		Long: `Save the state of a running cluster, including every write acknowledged so far, as an export in DIRECTORY, which must be empty or not exist. The
-state is read from a follower, to keep load off the leader. The cluster keeps serving clients.
+state is read from a follower, to keep load off the leader. The cluster keeps serving clients. If the state machines of nodes have diverged,
+the backup comes from one that agrees with the leader, and the command fails after it has saved that.
 
 All data is verified. DIRECTORY gets its name only when it is complete and durable; an interrupted backup leaves at most a directory that ends in
 .partial and can be deleted. If only the renaming fails, the error says where the complete backup is.
@@ -53,6 +54,9 @@ backup is made.
 					err = errors.Join(err, printJSON(cmd.OutOrStdout(), saved))
 				} else {
 					fmt.Fprintln(cmd.OutOrStdout(), saved)
+				}
+				if saved.Diverged != "" {
+					err = errors.Join(err, fmt.Errorf("%s is complete, with the state of node %d, but %s", saved.Directory, saved.Node, saved.Diverged))
 				}
 			}
 			return err
@@ -83,6 +87,8 @@ type saved struct {
 	Bytes     int64         `json:"bytes"`
 
 	Group engine.GroupID `json:"group,omitempty"` // with --group all
+	// Diverged says where the nodes' state machines differed, if they did.
+	Diverged string `json:"diverged,omitempty"`
 }
 
 func (s *saved) String() string {
@@ -303,6 +309,9 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string, o
 	for _, from := range sources {
 		done, err := c.saveFrom(ctx, stderr, from, dir, older)
 		if err == nil {
+			for _, v := range sources {
+				done.Diverged = cmp.Or(done.Diverged, v.status.Diverged)
+			}
 			return done, nil
 		}
 		if errors.As(err, new(*keptError)) {
@@ -362,7 +371,7 @@ func (s *survey) sources() (nodes []view) {
 		switch {
 		case v.status.Node == s.best.Leader:
 			return 1
-		case v.status.NotReady != "":
+		case v.status.NotReady != "" || v.status.Diverged != "":
 			return 2
 		}
 		return 0

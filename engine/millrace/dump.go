@@ -169,6 +169,10 @@ func (p *dumper) entry(e *engine.Entry, committed bool) error {
 			data, about = nil, "time "+out.Time
 			break
 		}
+		if s.Op == session.OpRecord {
+			out.Session, data, about = &sessionInfo{Op: s.Op.String()}, nil, "record of results"
+			break
+		}
 		out.Session = &sessionInfo{uint64(s.Session), s.Op.String(), s.Serial}
 		data, about = s.Data, fmt.Sprintf("%d %v", s.Session, s.Op)
 		if s.Op == session.OpCommand {

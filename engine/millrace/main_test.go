@@ -137,6 +137,7 @@ func write(t *testing.T, cluster, dir string, texts ...string) *engine.Raft {
 		NodeID: 1, ClusterID: cluster, Dir: dir,
 		Listen:   "127.0.0.1:0",                      // with a fixed port, Initialize would wait a second for other members
 		Switches: engine.Switches{NoElections: true}, // only the one below, so that the term is 1
+		Compare:  engine.CompareOff,                  // records would come between the entries at any time
 	})
 	if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		t.Fatal(err)
@@ -273,7 +274,7 @@ func TestOneNode(t *testing.T) {
 	wants(t, golden(dir, out), `data
   node       1 of cluster orders
   log        entries 1 to 7, the last is T1-N1-7; committed up to 7 or more
-  snapshot   up to entry T1-N1-5, 40B of state, 27B of sessions
+  snapshot   up to entry T1-N1-5, 40B of state, 69B of sessions
   members    majority of [1]
              1 at ADDRESS
   created DATE
@@ -281,14 +282,14 @@ func TestOneNode(t *testing.T) {
 
 export
   export     of cluster orders
-  snapshot   up to entry T1-N1-5, 40B of state, 27B of sessions
+  snapshot   up to entry T1-N1-5, 40B of state, 69B of sessions
   members    majority of [1]
              1 at ADDRESS
   written DATE
 `)
 	out, _ = millrace(t, 0, "dump", data)
 	id := fmt.Sprint(uint64(session.ID()))
-	wants(t, strings.ReplaceAll(golden(dir, out), id, "SESSION"), `snapshot up to entry T1-N1-5, 40B of state, 27B of sessions
+	wants(t, strings.ReplaceAll(golden(dir, out), id, "SESSION"), `snapshot up to entry T1-N1-5, 40B of state, 69B of sessions
        1  T0-N0              membership  majority of [1], 1 at ADDRESS
        2  T1-N1  blank
        3  T1-N1  membership  majority of [1], 1 at ADDRESS

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -79,17 +80,19 @@ If the program has several groups, each gets a line. --group shows the members o
 // report is the state of a cluster. Its JSON form is part of the interface of this program.
 type report struct {
 	// Level is the protocol level that every member needs.
-	Level      engine.Level    `json:"level,omitempty"`
-	Cluster    string          `json:"cluster"`
-	Group      engine.GroupID  `json:"group"`
-	Leader     engine.NodeID   `json:"leader,omitempty"` // 0 if none answers
-	Term       engine.Term     `json:"term"`
-	Ready      bool            `json:"ready"` // true if all Members are ready
-	OneMayFail bool            `json:"one_may_fail"`
-	Quorum     []string        `json:"quorum"`
-	Problem    string          `json:"problem,omitempty"` // why there is no leader
-	Members    []reportMember  `json:"members"`
-	Others     []engine.NodeID `json:"not_members,omitempty"` // nodes that answered but are not members
+	Level engine.Level `json:"level,omitempty"`
+	// Rules is the version of the group's state machine.
+	Rules      engine.RuleVersion `json:"rules,omitempty"`
+	Cluster    string             `json:"cluster"`
+	Group      engine.GroupID     `json:"group"`
+	Leader     engine.NodeID      `json:"leader,omitempty"` // 0 if none answers
+	Term       engine.Term        `json:"term"`
+	Ready      bool               `json:"ready"` // true if all Members are ready
+	OneMayFail bool               `json:"one_may_fail"`
+	Quorum     []string           `json:"quorum"`
+	Problem    string             `json:"problem,omitempty"` // why there is no leader
+	Members    []reportMember     `json:"members"`
+	Others     []engine.NodeID    `json:"not_members,omitempty"` // nodes that answered but are not members
 	// WritesStuck means that the leader had uncommitted entries, and committed none for stuckAfter.
 	WritesStuck bool `json:"writes_stuck,omitempty"`
 
@@ -104,6 +107,10 @@ type reportMember struct {
 	NotReady string       `json:"not_ready,omitempty"`
 	Version  string       `json:"version,omitempty"`
 	Level    engine.Level `json:"level,omitempty"` // its protocol level
+	// OldestRules and NewestRules are the versions of its state machine, and RulesMax is what it holds the group back to.
+	OldestRules engine.RuleVersion `json:"oldest_rules,omitempty"`
+	NewestRules engine.RuleVersion `json:"newest_rules,omitempty"`
+	RulesMax    engine.RuleVersion `json:"rules_max,omitempty"`
 	// First to Last are the entries in its log, Snapshot is the last one in its newest snapshot.
 	First     engine.Index `json:"first,omitempty"`
 	Last      engine.Index `json:"last,omitempty"`
@@ -228,7 +235,8 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 		case v.err != nil:
 			m.NotReady = strings.TrimSpace("no answer at "+v.address) + ": " + v.err.Error()
 		default:
-			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, v.status.NotReady, v.status.Version
+			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, cmp.Or(v.status.NotReady, v.status.Diverged), v.status.Version
+			m.OldestRules, m.NewestRules, m.RulesMax, r.Rules = v.status.OldestRules, v.status.NewestRules, v.status.RulesMax, max(r.Rules, v.status.GroupRules)
 			m.Level, r.Level = max(v.status.Level, 1), max(r.Level, v.status.ClusterLevel, 1)
 			m.First, m.Last, m.Committed, m.Applied, m.Snapshot = v.status.First, v.status.Last, v.status.Committed, v.status.Applied, v.status.Snapshot
 		}
@@ -317,6 +325,31 @@ func writeVersions(w io.Writer, reports ...*report) {
 	}
 	for _, kind := range kinds {
 		fmt.Fprintf(w, "%s (the cluster needs %d): %s\n", kind, needed, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
+	}
+	writeRules(w, reports)
+}
+
+// writeRules prints the versions of the state machines, unless all have only the first.
+func writeRules(w io.Writer, reports []*report) {
+	nodes, versioned := map[string][]engine.NodeID{}, false
+	for _, r := range reports {
+		for i := range r.Members {
+			m := &r.Members[i]
+			kind := fmt.Sprintf("rule versions %d to %d", m.OldestRules, m.NewestRules)
+			if m.RulesMax != 0 {
+				kind += fmt.Sprintf(", held at %d", m.RulesMax)
+			}
+			kind += fmt.Sprintf(" (version %d is in force)", r.Rules)
+			versioned = versioned || m.NewestRules > 1
+			if m.NewestRules != 0 && !slices.Contains(nodes[kind], m.ID) {
+				nodes[kind] = append(nodes[kind], m.ID)
+			}
+		}
+	}
+	if versioned {
+		for _, kind := range slices.Sorted(maps.Keys(nodes)) {
+			fmt.Fprintf(w, "%s: %s\n", kind, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
+		}
 	}
 }
 

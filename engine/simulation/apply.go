@@ -17,7 +17,8 @@ type machine struct {
 	n     *node
 	index codec.Index // of the last entry that changed it
 	hash  uint64
-	plain codec.Index // the last plain entry that it answered since it loaded its state, 0 for none
+	// version is its newest one.
+	version codec.RuleVersion
 	// resumed is the entry whose state it found on its disk at the start, until it loads another
 	// one.
 	resumed codec.Index
@@ -53,10 +54,14 @@ func (m *machine) take(e *pipeline.Entry) {
 	}
 	m.n.s.check.effect(m.n, before, m)
 	m.n.s.check.timed(m.n, e)
+	m.n.s.check.checkVersion(m.n, e)
 }
 
 // Snapshot implements [pipeline.Snapshotter].
-func (m *machine) Snapshot() (pipeline.SnapshotSource, error) { return &source{m.index, m.hash}, nil }
+func (m *machine) Snapshot() (pipeline.SnapshotSource, error) {
+	m.n.notePreserved()
+	return &source{m.index, m.hash}, nil
+}
 
 // Restore implements [pipeline.Snapshotter].
 func (m *machine) Restore(r io.Reader) error {
@@ -73,7 +78,7 @@ func (m *machine) Restore(r io.Reader) error {
 	if !bytes.Equal(b, s.bytes()) {
 		m.n.s.violate("node %d loads an invalid state of %d bytes: index %d, hash %x", m.n.id, len(b), s.index, s.hash)
 	}
-	m.index, m.hash, m.plain, m.resumed = s.index, s.hash, 0, 0
+	m.index, m.hash, m.resumed = s.index, s.hash, 0
 	if m.index == 0 && m.n.s.check.wasImported(m.hash) {
 		m.index = 1
 		return nil

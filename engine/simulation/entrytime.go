@@ -180,6 +180,9 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 			return // reported by the caller
 		}
 		e, err := session.ReadEntry(entries[len(entries)-1].Data)
+		if err == nil && e.Op == session.OpRecord {
+			return
+		}
 		if err == nil && e.Session == session.Clock {
 			k.checkWrittenTime(n, own, int64(e.Answered))
 			k.noteWrittenTime(n, own, meta.LastID(), &e)

@@ -27,8 +27,9 @@ func (n *node) drawLevel() codec.Level {
 	return level
 }
 
-// tooOld reports whether the node's level is below one that the cluster may need.
-func (n *node) tooOld() bool { return n.level < codec.Level6 }
+// tooOld reports whether the node's level or version is below one that the cluster may need. It is
+// called once the faults have ended.
+func (n *node) tooOld() bool { return n.level < codec.Level6 || n.machine.version < n.drawVersion() }
 
 // drawLeaseReads returns whether a node's next life reads under a lease while it leads.
 func (n *node) drawLeaseReads() bool {

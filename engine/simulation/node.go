@@ -134,6 +134,9 @@ type biography struct {
 	// highestLevel is the highest level of all lives. No later life has a level below
 	// upgradedTo.
 	highestLevel, upgradedTo codec.Level
+	// highestVersion is the newest one that its state machine has had in any life, and versionNeeded
+	// the one for which it was refused.
+	highestVersion, versionNeeded codec.RuleVersion
 
 	// lateIn is the last life of its host that began without it. lossesWhileClosed are those of the
 	// lives before that one which it has not accounted for. keptClosed is set while it must wait.
@@ -338,6 +341,7 @@ func (n *node) Stepped(*consensus.Input, *consensus.Output) {
 	n.s.check.step(n)
 	if n.status.Role == consensus.Leader && n.out.Write.Frame.Kind == codec.EntryMembership {
 		n.s.check.checkRaise(n, members, n.core.Membership())
+		n.s.check.checkVersionRaise(n, members, n.core.Membership())
 		n.s.faults.killAfterChange(n)
 	}
 	if before.Role != consensus.Leader && n.status.Role == consensus.Leader {
@@ -373,7 +377,7 @@ func (n *node) fail(err error) {
 		n.refused = n.refused || errors.Is(err, consensus.ErrCommittedConflict)
 		n.leave()
 		return
-	case n.refusedForLevel(err):
+	case n.refusedForLevel(err), n.refusedForVersion(err):
 	case errors.Is(err, peers.ErrOutdated) && n.rolledBack && n.s.stopRemovedNodes():
 	case errors.Is(err, snapshot.ErrNotHeld) && errors.Is(err, codec.ErrCorrupt) && (len(n.snaps.rotten) > 0 || n.disk.failedToRead(err)):
 		n.snapshotDamaged = true // it was set aside while it waited to be restored

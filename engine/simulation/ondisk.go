@@ -254,7 +254,7 @@ func (n *node) expectSessions() (check func()) {
 	}
 	hasClients, before, from := false, n.snaps.State(), n.appliedTo()
 	n.applier.Capture(func(c pipeline.Captured, err error) {
-		hasClients = err == nil && n.sessionTable(c.Sessions).HasClients()
+		hasClients = err == nil && n.sessionTable(pipeline.WithoutSums(c.Sessions)).HasClients()
 	})
 	return func() {
 		n.snaps.noteDurable()

@@ -6,24 +6,27 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 )
 
-// A node may run another version of the state machine, whose answers to plain entries and whose
-// digest differ. Its snapshots are correct, so the node can continue with the right version, and no
-// other node gets a wrong state.
+// A node may run another program, whose answers to plain entries and whose digest differ although it
+// declares no new version. Its state is correct, so the node can continue with the right program.
+//
+// What such a node records as leader, or saves in a snapshot, makes the right program differ. The
+// operator then does what the error says, and turns the comparison off.
 
-// program is the version that a node runs.
+// program is the one that a node runs.
 type program struct {
-	other  bool // not the version of all others
-	before bool // it once ran the other version
+	other  bool // not that of all others
+	before bool // it once ran the other one
 	split  bool // the node has reported in this life that states differ
 	life   int  // of split
 }
 
-// skew changes a number on a node with the other version.
+// skew changes a number on a node with the other program.
 func (m *machine) skew(v uint64) uint64 {
 	if m.n.program.other {
 		return ^v
@@ -39,27 +42,26 @@ func (m *machine) Digest() uint64 { return m.skew(mix(m.hash, uint64(m.index))) 
 func (m *machine) answer(at codec.Index) uint64 {
 	committed := m.n.s.check.historyOf(m.n).committed // a node of an earlier cluster may be ahead of it
 	if int(at) <= len(committed) && committed[at-1].kind == codec.EntryNormal {
-		m.plain = at
 		return m.skew(uint64(at))
 	}
 	return uint64(at)
 }
 
-// startOtherVersion restarts a node with the other version, if none runs it yet and nodes compare
+// startOtherVersion restarts a node with the other program, if none runs it yet and nodes compare
 // their states.
 func (a *admin) startOtherVersion(r *rand.Rand) {
 	n := a.s.faults.victim(r)
 	if a.s.shape.compare == pipeline.CompareOff || n.witness || !n.up || n.lost() || a.s.nodeWithOtherVersion() != nil {
 		return
 	}
-	a.s.tracef("node %d gets another version of the state machine", n.id)
+	a.s.tracef("node %d gets another state machine", n.id)
 	a.s.faults.count(ClassProgram)
 	n.stop()
 	n.program = program{other: true, before: true}
 	n.startLater()
 }
 
-// nodeWithOtherVersion returns the node that runs the other version, or nil.
+// nodeWithOtherVersion returns the node that runs the other program, or nil.
 func (s *run) nodeWithOtherVersion() *node {
 	for _, n := range s.nodes {
 		if n.program.other && !n.gone {
@@ -69,27 +71,35 @@ func (s *run) nodeWithOtherVersion() *node {
 	return nil
 }
 
-// diverged handles a node that stopped because its state differs, and reports whether that is
-// right. Its operator restarts it with the right version.
+// notePreserved is called when a node may preserve what its state machine has computed.
+func (n *node) notePreserved() { n.s.misrecorded = n.s.misrecorded || n.program.other }
+
+// diverged handles a node that stopped because its state differs, and reports whether that is right.
 func (n *node) diverged(err error) bool {
-	if !n.program.other || !errors.As(err, new(*replica.DivergedError)) {
+	s := n.s
+	if !errors.As(err, new(*replica.DivergedError)) || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
 		return false
 	}
-	n.s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
-	n.s.counts[CountDiverged]++
+	if n.status.Role == consensus.Leader && n.member.Difference() != nil {
+		s.violate("node %d stops for its results, although clients have got them", n.id)
+	}
+	s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
+	s.counts[CountDiverged]++
+	if !n.program.other {
+		s.shape.compare = pipeline.CompareOff
+	}
 	n.program.other = false
 	n.startLater()
 	return true
 }
 
-// checkDivergenceReport compares a report of different states with the versions that have run.
+// checkDivergenceReport compares a report of different states with the programs that have run.
 func (s *run) checkDivergenceReport(n *node, x notice.StatesDiverged) {
 	// A node with the files of an earlier cluster has another state, too.
-	known := x.Alone != 0 && (s.node(x.Alone).program.before || s.node(x.Alone).fromEarlierCluster)
-	for _, o := range s.nodes {
-		known = known || x.Alone == 0 && o.program.before
+	mayDiffer := func(o *node) bool {
+		return (x.Alone == 0 || x.Alone == o.id) && (o.program.before || o.fromEarlierCluster)
 	}
-	if !known {
+	if !s.misrecorded && !slices.ContainsFunc(s.nodes, mayDiffer) {
 		s.violate("node %d reports different states, %+v, but all nodes run the same state machine", n.id, x)
 	}
 	if x.Alone == 0 {
@@ -97,45 +107,43 @@ func (s *run) checkDivergenceReport(n *node, x notice.StatesDiverged) {
 	}
 }
 
-// awaitSameVersion waits until a node with the other version was noticed and restarted. Only
-// results that all nodes have had since they loaded their states are compared. A host that restarts
-// for another group may leave none, until the next write.
+// comparisonsMax is how many writes may pass until the other program is noticed. The first record
+// after a start may cover entries that a state machine on disk does not apply again.
+const comparisonsMax = 4
+
+// awaitSameVersion waits until a node with the other program was noticed, and gives all nodes the
+// right one.
 func (s *run) awaitSameVersion() {
-	for {
-		s.await("the same state machine everywhere", func() bool {
-			return s.settled() && !s.workload.pending() && (s.unnoticed() == "" || !s.comparable())
-		})
-		if s.over() || s.unnoticed() == "" {
+	for tries := 0; !s.over() && s.unnoticed(); tries++ {
+		if tries == comparisonsMax {
+			s.violate("nobody notices that node %d has another state machine%s", s.nodeWithOtherVersion().id, s.describeNodes())
 			return
 		}
 		s.freshWrite()
+		s.within(replica.RecordInterval*3+4*s.shape.timeout, func() bool { return !s.unnoticed() })
 	}
-}
-
-// comparable reports whether nodes that have applied the same log have something to compare:
-// digests, or their results for the last plain entry.
-func (s *run) comparable() bool {
-	return s.shape.compare == pipeline.CompareDigests || !slices.ContainsFunc(s.nodes, func(n *node) bool {
-		return s.member(n) && !n.witness && n.machine.plain == 0
-	})
-}
-
-// unnoticed names a node that still runs the other version in a healthy cluster although others
-// could have detected it, or returns "".
-func (s *run) unnoticed() string {
 	odd := s.nodeWithOtherVersion()
-	if odd == nil || !s.member(odd) {
-		return ""
+	if s.over() || (odd == nil && !s.misrecorded) {
+		return
 	}
-	var others []*node
+	if s.misrecorded {
+		s.shape.compare = pipeline.CompareOff
+	}
 	for _, n := range s.nodes {
-		if n != odd && !n.witness && s.member(n) {
-			others = append(others, n)
+		if n.up && (n == odd || s.misrecorded) {
+			n.stop()
 		}
+		n.program.other = false
+		n.start()
 	}
-	tells := func(n *node) bool { return n.program.split && n.program.life == n.life }
-	if len(others) == 0 || len(others) == 1 && tells(odd) && tells(others[0]) {
-		return ""
+	s.await("the same state machine everywhere", func() bool { return s.settled() && !s.workload.pending() })
+}
+
+// unnoticed reports whether a member runs the other program although it could have been noticed.
+func (s *run) unnoticed() bool {
+	odd, m := s.nodeWithOtherVersion(), s.check.newest()
+	if odd == nil || !s.member(odd) || s.misrecorded || m == nil || m.Level < pipeline.RecordLevel {
+		return false
 	}
-	return "the node with another state machine does not stop"
+	return !(odd.program.split && odd.program.life == odd.life)
 }

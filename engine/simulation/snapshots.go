@@ -183,7 +183,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
 	case notice.SnapshotFailed:
 		k.failed = true
-		if !diskFault(e.Err) {
+		if !diskFault(e.Err) && !errors.As(e.Err, new(*pipeline.DivergedError)) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Err)
 		}
 	case notice.SnapshotSendStarted:

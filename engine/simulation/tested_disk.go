@@ -65,7 +65,7 @@ func (t *trial) open(n *node, before *subject) *subject {
 		x.storage = t.storage()
 	}
 	open := x.storage.Open
-	if x.storage.OpenOld != nil && !t.NoOld && !upgraded && n.rng.IntN(2) == 0 {
+	if x.storage.OpenOld != nil && !t.NoOld && !upgraded && n.versionNeeded == 0 && n.rng.IntN(2) == 0 {
 		x.name, x.old, open = x.name+" (old version)", true, x.storage.OpenOld
 	}
 	if t.Before != nil {

@@ -23,7 +23,8 @@ type Simulation struct {
 	Command func(r *rand.Rand) []byte
 	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either
 	// version, as during an upgrade, and load each other's snapshots. Command must return commands
-	// that both know.
+	// that both know. If the new one is [pipeline.Versioned], its rules take effect once all nodes
+	// run it, and a node can't go back from then on.
 	Old func() pipeline.StateMachine
 	// Runs is the number of simulated clusters. 0 means 1000, or 100 with -short.
 	Runs int

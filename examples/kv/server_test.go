@@ -134,7 +134,7 @@ func TestAnyNodeReads(t *testing.T) {
 		if after.Vote != before.Vote {
 			continue // a new leader begins with an entry
 		}
-		if compared++; after.Last != before.Last {
+		if compared++; after.Entries != before.Entries || after.Last.Index > before.Last.Index+1 { // the write's record
 			t.Errorf("the log ends at %v after reads, but at %v before", after.Last, before.Last)
 		}
 	}
@@ -271,7 +271,9 @@ func TestWriteEndsItsSession(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ops = append(ops, op.Op)
+		if op.Op != session.OpRecord {
+			ops = append(ops, op.Op)
+		}
 	}
 	if want := slices.Repeat([]session.Op{session.OpRegister, session.OpCommand, session.OpClose}, 5); !slices.Equal(ops, want) {
 		t.Errorf("entries of sessions %v, want %v", ops, want)

@@ -25,7 +25,7 @@ var formats = map[string][]string{
 	"restore entry":             {"engine/internal/snapshots/entry.go: entryVersion"},
 	"snapshot":                  {"wal/snapshot/format.go: formatVersion"},
 	"snapshot digests":          {"wal/snapshot/past.go: pastVersion"},
-	"applied sessions":          {"pipeline/sessions.go: sessionsVersion"},
+	"applied sessions":          {"pipeline/sessions.go: sessionsVersion", "pipeline/sessions.go: sessionsVersion2"},
 	"table of sessions":         {"pipeline/session/encode.go: TableVersion", "pipeline/session/encode.go: TableVersion2"},
 	"handshake":                 {"codec/handshake.go: ProtocolVersion"},
 	"message":                   {"codec/message.go: MessageVersion"},
@@ -41,7 +41,7 @@ const pebbleStateMagic = "examples/events/pebblestate/format.go: magic"
 
 // severalWritten lists the formats of which each version is still written, the newest one only if
 // its content needs it.
-var severalWritten = []string{"table of sessions", "snapshot chunk", "membership", "low-water mark of the log", "forwarded proposal", "forwarded batch"}
+var severalWritten = []string{"applied sessions", "table of sessions", "snapshot chunk", "membership", "low-water mark of the log", "forwarded proposal", "forwarded batch"}
 
 // passing lists the versions of formats that exist only during a run of the suite, whose processes
 // are all of the same build.

@@ -31,10 +31,10 @@ func FirstOfImport(m *codec.Membership, state uint64) codec.LogID {
 }
 
 // FingerprintOf hashes a first membership: its nodes and voters, without addresses, priorities,
-// incarnations, data and level.
+// incarnations, data, level and rule version.
 func FingerprintOf(m *codec.Membership) uint64 {
 	voters := m.Clone()
-	voters.Level = 0
+	voters.Level, voters.RuleVersion = 0, 0
 	for i := range voters.Nodes {
 		n := &voters.Nodes[i]
 		n.Address, n.Priority, n.Incarnation, n.Data = "", 0, codec.Incarnation{}, ""

@@ -49,7 +49,7 @@ func TestBadEntries(t *testing.T) {
 	for name, src := range map[string]string{
 		"nothing":                     "",
 		"no operation":                "02",
-		"unknown operation":           "0204",
+		"unknown operation":           "0205",
 		"registration without an id":  "0201000505",
 		"registration without room":   "0201110005",
 		"bytes behind a registration": "020111010500",

@@ -35,6 +35,8 @@ const (
 	OpRegister Op = 1
 	OpClose    Op = 2
 	OpCommand  Op = 3
+	// OpRecord belongs to no session and leaves the table alone. Package pipeline explains its data.
+	OpRecord Op = 4
 )
 
 // String returns the operation's name.
@@ -46,6 +48,8 @@ func (o Op) String() string {
 		return "close"
 	case OpCommand:
 		return "command"
+	case OpRecord:
+		return "record"
 	}
 	return fmt.Sprintf("Op(%d)", uint8(o))
 }
@@ -87,6 +91,8 @@ func AppendEntry(dst []byte, e *Entry) []byte {
 		dst = binary.AppendUvarint(dst, e.Serial)
 		dst = binary.AppendUvarint(dst, e.Answered)
 		return append(dst, e.Data...)
+	case OpRecord:
+		return append(dst, e.Data...)
 	}
 	panic(fmt.Sprintf("BUG: session entry with operation %d", e.Op))
 }
@@ -115,6 +121,8 @@ func ReadEntry(src []byte) (e Entry, err error) {
 		e.Session = ID(r.uvarint())
 		e.Serial = r.uvarint()
 		e.Answered = r.uvarint()
+		e.Data, r.src = r.src, nil
+	case OpRecord:
 		e.Data, r.src = r.src, nil
 	default:
 		r.failed = true

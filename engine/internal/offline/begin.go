@@ -23,9 +23,10 @@ type State struct {
 	Group   codec.GroupID
 	Machine pipeline.Snapshotter
 	Reader  io.Reader
-	At      codec.Index // the log begins after it
-	Clock   []byte      // from [pipeline.OnlyTime]; nil for no time
-	Level   codec.Level // of the first membership
+	At      codec.Index       // the log begins after it
+	Clock   []byte            // from [pipeline.OnlyTime]; nil for no time
+	Level   codec.Level       // of the first membership
+	Version codec.RuleVersion // of the state
 }
 
 // Begin makes the only member of a new cluster, in which each group's log begins after an index
@@ -65,6 +66,7 @@ func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 			id := codec.LogID{Leader: leader, Index: s.At}
 			m := codec.NewMembership(codec.SeveralLeadersPerTerm, member)
 			m.Level = s.Level
+			m.InheritVersion(s.Version)
 			base := codec.LogBase{ID: id, Membership: codec.MembershipRecord{ID: id, Membership: m}}
 			if err := t.writeFirstSnapshot(&s, base); err != nil {
 				return inGroup(s.Group, len(states), err)

@@ -58,13 +58,14 @@ func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryT
 // In a frame that 0.18 or an earlier version has written, a registration may precede the time.
 const (
 	timeFrameEntriesMax = 2
-	timeFrameBytesMax   = codec.FrameHeaderSize + 64
+	timeEntryBytesMax   = 32
 )
 
 // mayHoldTime reports whether a frame has the kind and size of those that [entryTimes.write] makes.
 func mayHoldTime(f *codec.FrameMeta) bool {
-	return f.Kind == codec.EntrySession &&
-		f.Count <= timeFrameEntriesMax && f.Size <= timeFrameBytesMax
+	// A [pipeline.Record] is longer than a time by itself.
+	return f.Kind == codec.EntrySession && f.Count <= timeFrameEntriesMax &&
+		f.Size <= codec.FrameHeaderSize+int(f.Count)*timeEntryBytesMax
 }
 
 // noteFrame is called for each frame that the leader has sent.
@@ -237,24 +238,9 @@ func (t *entryTimes) write() {
 		t.beginPoll()
 	}
 	e := session.Time(t.takeTime(), tick)
-	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize, timeFrameBytesMax), session.AppendEntry(nil, &e))
-	r.in = consensus.Input{Kind: consensus.InputPropose}
-	r.in.Frame = codec.FrameMeta{
-		Group: r.cfg.Group, Kind: codec.EntrySession, Count: 1, Size: len(body),
+	if r.appendOwn(session.AppendEntry(nil, &e)) {
+		t.freshTo = r.now.Add(time.Millisecond)
 	}
-	// This can't use [Replica.step]: the frame is sealed with the header that the core assigns,
-	// between the step and the handling of its output.
-	r.core.Step(r.now, &r.in, &r.out)
-	if r.out.Refused {
-		r.handleOutput(codec.Frame{})
-		return
-	}
-	t.freshTo = r.now.Add(time.Millisecond)
-	f, err := codec.SealFrame(body, r.out.Write.Frame, codec.CompressionNone)
-	if err != nil {
-		panic("BUG: the time makes no frame: " + err.Error())
-	}
-	r.handleOutput(f)
 }
 
 // TrustClock makes a leader advance the time of entries to its clock, however far ahead that is.

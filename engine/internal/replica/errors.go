@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/internal/cause"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // Package engine exports these errors and documents them for callers.
@@ -159,22 +160,8 @@ func (e *TransferError) Is(target error) bool { return target == cause.ErrUnknow
 // Unwrap returns the cause.
 func (e *TransferError) Unwrap() error { return e.Cause }
 
-// DivergedError says that a node's state machine has a different state, or returns different
-// results, than all others.
-type DivergedError struct {
-	Node codec.NodeID
-	// First and Last bound the entries at which the states diverged. First is 1 if that may be
-	// before the first comparison.
-	First, Last codec.Index
-}
-
-// Error names the node, the entries and what to do.
-func (e *DivergedError) Error() string {
-	return fmt.Sprintf("the state machine of node %d diverged from all others "+
-		"between entries %d and %d; check that it runs the same program, "+
-		"then replace the node with one that has a new ID and an empty directory",
-		e.Node, e.First, e.Last)
-}
+// DivergedError says that a state machine differs from the records in the log.
+type DivergedError = pipeline.DivergedError
 
 // LeadershipError refuses a proposal that was bound to another leadership.
 type LeadershipError struct {

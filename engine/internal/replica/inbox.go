@@ -26,7 +26,7 @@ type Inbox struct {
 	Relayed int                  // bytes of relayed batches whose callbacks have run
 	// RelayedAt is when the newest of those batches was answered.
 	RelayedAt consensus.Instant
-	Sums      []Summed // checksums of the state machine
+	Records   []Recorded
 	Reads     []Read
 	Requests  []Request
 }
@@ -48,7 +48,7 @@ func (in *Inbox) Reset() {
 	in.Refused = in.Refused[:0]
 	in.Cold = in.Cold[:0]
 	in.Results = in.Results[:0]
-	in.Sums = in.Sums[:0]
+	in.Records = in.Records[:0]
 	in.Reads = in.Reads[:0]
 	in.Requests = in.Requests[:0]
 	in.Failure = nil

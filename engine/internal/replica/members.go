@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -44,7 +45,7 @@ func (m *members) changed() {
 		forgetFormer(r.compare.peers, now)
 	}
 	m.witnessErr = r.CheckWitness()
-	if err := checkLevel(&r.cfg, now); err != nil {
+	if err := cmp.Or(checkLevel(&r.cfg, now), checkVersion(&r.cfg, now)); err != nil {
 		r.Fail(err)
 	}
 	m.setPeers(now)

@@ -59,7 +59,7 @@ func (r *Replica) Gauges(now consensus.Instant) Gauges {
 		ColdReads:      r.streams.ColdReads(),
 		Untrusted:      r.table.Untrusted(),
 		Malformed:      r.malformed + r.status.Malformed,
-		Agreed:         r.compare.count,
+		Agreed:         r.applier.Agreed(),
 		Callers:        len(r.operations.open) + len(r.operations.writes),
 		ReadRequests:   r.reads.queued(),
 	}

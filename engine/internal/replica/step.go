@@ -88,10 +88,12 @@ func (r *Replica) write(w *consensus.Write, inputFrame codec.Frame) bool {
 	if w.HasTruncate {
 		r.streams.Truncated()
 		r.proposals.loseAbove(w.Truncate)
+		r.records.noteTruncated(w.Truncate)
 	}
 	if w.Jump != nil {
 		r.streams.Truncated()
 		r.proposals.loseAbove(0)
+		r.records.noteTruncated(w.Jump.ID.Index)
 	}
 	r.disk.noteSubmit(w.Seq)
 	r.proposals.delay.noteWrite()
@@ -244,4 +246,27 @@ func ReadMembership(f codec.Frame) (codec.Membership, error) {
 		err = fmt.Errorf("%d bytes after the membership: %w", len(entries[0].Data)-n, codec.ErrCorrupt)
 	}
 	return m, err
+}
+
+// appendOwn appends a session entry of this leader's own, in a frame by itself. It reports whether
+// the core has accepted it.
+func (r *Replica) appendOwn(data []byte) bool {
+	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize), data)
+	r.in = consensus.Input{Kind: consensus.InputPropose}
+	r.in.Frame = codec.FrameMeta{
+		Group: r.cfg.Group, Kind: codec.EntrySession, Count: 1, Size: len(body),
+	}
+	// This can't use [Replica.step]: the frame is sealed with the header that the core assigns,
+	// between the step and the handling of its output.
+	r.core.Step(r.now, &r.in, &r.out)
+	if r.out.Refused {
+		r.handleOutput(codec.Frame{})
+		return false
+	}
+	f, err := codec.SealFrame(body, r.out.Write.Frame, codec.CompressionNone)
+	if err != nil {
+		panic("BUG: a leader's own entry makes no frame: " + err.Error())
+	}
+	r.handleOutput(f)
+	return true
 }

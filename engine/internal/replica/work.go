@@ -33,6 +33,7 @@ func (r *Replica) notice(n event.Notice) {
 	// A peer that has returned needs a recent time in the log to check its clock against.
 	if heard, ok := n.(event.PeerHeard); ok {
 		r.times.noteReturned(heard.Peer)
+		r.records.noteReturned()
 	}
 	r.work.Notices = append(r.work.Notices, n)
 }

@@ -43,6 +43,14 @@ type collector struct {
 	hash   hash.Hash
 }
 
+// NewCollector returns a collector that keeps the parts in memory, for a replay without a node.
+func NewCollector(node codec.NodeID) (pipeline.Collector, error) {
+	c := &collector{node: node, fs: vfs.NewVolatile(), dir: "/snapshot", changed: func() {}}
+	var err error
+	c.store, err = snapshot.Open(snapshot.Config{FS: c.fs, Dir: c.dir, Cluster: "replay", Group: 1})
+	return c, err
+}
+
 // collecting is an incomplete state. Only the applier's goroutine uses the second group of fields.
 type collecting struct {
 	token  Token

@@ -67,6 +67,7 @@ func describeImport(from *snapshot.Reader, m codec.Membership, clock []byte, sta
 	if clock != nil {
 		m.Level = max(m.Level, InheritedLevel(&info.Base.Membership.Membership))
 	}
+	m.InheritVersion(info.Base.Membership.Membership.RuleVersion)
 	// Versions up to 0.9 import the same export at index 1. That is another log, so the index is
 	// part of the fingerprint.
 	id := origin.Import(info.Base.ID.Index)
@@ -112,9 +113,9 @@ func WriteImport(cfg snapshot.Config, meta snapshot.Meta, from io.Reader) error 
 	return errors.Join(err, store.Close())
 }
 
-// forApplier returns a snapshot's base and sessions as the applier needs them. It gets an import
+// ForApplier returns a snapshot's base and sessions as the applier needs them. It gets an import
 // under a log ID of term 0, which makes a state machine on disk adopt the state.
-func forApplier(base codec.LogBase, sessions []byte) (codec.LogBase, []byte) {
+func ForApplier(base codec.LogBase, sessions []byte) (codec.LogBase, []byte) {
 	if !origin.IsImport(base.ID) {
 		return base, sessions
 	}

@@ -94,7 +94,7 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 		info, release = chosen.info, chosen.release
 		work := progress.Work{Group: g.env.Meters.Group, Bytes: info.StateBytes, Done: read.Load}
 		task = g.env.Meters.Restoring.Begin(work)
-		return forApplier(info.Base, chosen.sessions)
+		return ForApplier(info.Base, chosen.sessions)
 	}
 	open := func() (io.ReadCloser, error) {
 		var err error

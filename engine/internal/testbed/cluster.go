@@ -483,3 +483,6 @@ func WithWitness(o Options) Options {
 	}
 	return o
 }
+
+// NoRecords is for a test that counts entries. A leader's records would come between them.
+func NoRecords(cfg *engine.Config) { cfg.Compare = engine.CompareOff }

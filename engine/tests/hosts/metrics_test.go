@@ -14,7 +14,7 @@ func TestHostMetrics(t *testing.T) { testbed.Virtually(t, testHostMetrics) }
 
 func testHostMetrics(t *testing.T) {
 	groups := []engine.GroupID{1, 2, 3, 9}
-	h := testbed.StartHosts(t, groups...)
+	h := testbed.StartHostsWith(t, testbed.NoRecords, groups...)
 	h.Initialize(groups...)
 	for _, group := range groups {
 		h.Write(0, group, "x")

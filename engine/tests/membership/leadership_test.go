@@ -181,7 +181,11 @@ func testTransferRefusals(t *testing.T) {
 func TestElectionsCanBeSwitchedOff(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
-		o.Cables, o.Adjust = true, func(cfg *engine.Config) { testbed.LongTimeouts(cfg); cfg.NoTransferOnClose = true }
+		o.Cables, o.Adjust = true, func(cfg *engine.Config) {
+			testbed.LongTimeouts(cfg)
+			testbed.NoRecords(cfg) // the last one could make one follower's log longer
+			cfg.NoTransferOnClose = true
+		}
 		c := testbed.Start(t, o)
 		c.AwaitConnections()
 		c.Propose("x")

@@ -46,7 +46,7 @@ func (s *slowStarter) WriteTo(w io.Writer) (int64, error) {
 // entries.
 func recordsOfRestart(t *testing.T, sm *slowStarter) *testbed.LogLines {
 	dir := t.TempDir()
-	r := testbed.OpenAloneIn(t, dir, &slowStarter{megabytes: sm.megabytes}, nil)
+	r := testbed.OpenAloneIn(t, dir, &slowStarter{megabytes: sm.megabytes}, testbed.NoRecords)
 	testbed.Put(t, r, []byte("before"))
 	if _, err := r.Trigger().Snapshot(t.Context()); err != nil {
 		t.Fatal(err)

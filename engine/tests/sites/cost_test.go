@@ -167,7 +167,7 @@ func TestFarPeerCatchesUp(t *testing.T) {
 		{"learner", newLearner, nil, 1},
 		{"after a snapshot", learnerAfterSnapshot, nil, 1},
 		{"from disk", absentVoter, func(cfg *engine.Config) { cfg.RecentBytesMax = 64 << 10 }, 1},
-		{"explicit frames", absentVoter, func(cfg *engine.Config) { cfg.WindowFramesMax = 1024 }, 3},
+		{"explicit frames", absentVoter, func(cfg *engine.Config) { cfg.WindowFramesMax, cfg.Compare = 1024, engine.CompareOff }, 3},
 		{"explicit bytes", newLearner, func(cfg *engine.Config) { cfg.WindowBytesMax = 512 << 10 }, 2},
 	} {
 		runParallel(t, c.name, func(t *testing.T) {

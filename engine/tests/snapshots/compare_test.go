@@ -90,50 +90,58 @@ func stops(c *testbed.Cluster, id codec.NodeID) *engine.DivergedError {
 	return diverged
 }
 
-// compared waits for more successful comparisons on each node.
-func compared(c *testbed.Cluster, times uint64) {
+// compared writes, and waits until each node has agreed with another record.
+func compared(c *testbed.Cluster) {
 	c.T.Helper()
+	before := map[codec.NodeID]uint64{}
 	for id, n := range c.Nodes {
-		want := n.Metrics().Agreed + times
-		if _, err := n.Wait(c.T.Context(), engine.When("comparisons", func(m engine.Metrics) bool { return m.Agreed >= want })); err != nil {
+		before[id] = n.Metrics().Agreed
+	}
+	c.Propose("compared")
+	for id, n := range c.Nodes {
+		if _, err := n.Wait(c.T.Context(), engine.When("a comparison", func(m engine.Metrics) bool { return m.Agreed > before[id] })); err != nil {
 			c.T.Fatalf("node %d: %v", id, err)
 		}
 	}
 }
 
-// TestNodeWithAnotherStateMachineStops, as leader or follower, while the other two continue.
+// TestNodeWithAnotherStateMachineStops, while the other two continue.
 func TestNodeWithAnotherStateMachineStops(t *testing.T) {
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
-		for _, leads := range []bool{false, true} {
-			t.Run(fmt.Sprint("leads=", leads), func(t *testing.T) {
-				testbed.Watched(t, func(t *testing.T) {
-					others := &sync.Map{}
-					odd := codec.NodeID(2)
-					if leads {
-						odd = 1
-					}
-					others.Store(odd, true)
-					c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Memory: true}, by, others))
-					leader := c.Leader()
-					if leader.NodeID() != 1 {
-						t.Fatal("another node leads")
-					}
-					told := testbed.Events(t, leader, engine.EventStatesDiverged)
-					at := c.Propose("a").LogID.Index
-					if e := stops(c, odd); e.First > at || e.Last < at {
-						t.Errorf("the states parted with entry %d; the node says %v", at, e)
-					}
-					if !leads {
-						if e := testbed.AwaitEvent(t, told, testbed.AnyEvent[engine.StatesDiverged]); e.Alone != odd {
-							t.Errorf("the leader tells %+v, node %d is alone", e, odd)
-						}
-					}
-					c.Propose("b")
-					c.Agree(2)
-					compared(c, 2)
-				})
-			})
-		}
+		testbed.Watched(t, func(t *testing.T) {
+			const odd = codec.NodeID(2)
+			others := &sync.Map{}
+			others.Store(odd, true)
+			c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Memory: true}, by, others))
+			told := testbed.Events(t, c.Leader(), engine.EventStatesDiverged)
+			at := c.Propose("a").LogID.Index
+			if e := stops(c, odd); e.First > at || e.Last < at {
+				t.Errorf("the states parted with entry %d; the node says %v", at, e)
+			}
+			if e := testbed.AwaitEvent(t, told, testbed.AnyEvent[engine.StatesDiverged]); e.Alone != odd {
+				t.Errorf("the leader tells %+v, node %d is alone", e, odd)
+			}
+			compared(c)
+			c.Agree(2)
+		})
+	})
+}
+
+// TestLeaderIsNotOutvoted: clients have got its results. Its followers are not ready instead.
+func TestLeaderIsNotOutvoted(t *testing.T) {
+	eachComparison(t, func(t *testing.T, by engine.Comparison) {
+		testbed.Watched(t, func(t *testing.T) {
+			others := &sync.Map{}
+			others.Store(codec.NodeID(1), true)
+			c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Memory: true}, by, others))
+			c.Propose("a")
+			time.Sleep(time.Minute)
+			for id, n := range c.Nodes {
+				if err := n.Ready(t.Context()); n.Err() != nil || errors.As(err, new(*engine.DivergedError)) == (id == 1) {
+					t.Errorf("node %d has stopped with %v, and Ready returns %v", id, n.Err(), err)
+				}
+			}
+		})
 	})
 }
 
@@ -162,7 +170,7 @@ func TestTwoNodesThatDifferGoOn(t *testing.T) {
 	})
 }
 
-// brisk makes nodes compare more than once a second, and take no snapshots by themselves.
+// brisk makes nodes elect quickly, and take no snapshots by themselves.
 func brisk(cfg *engine.Config) {
 	testbed.ManualSnapshots(cfg)
 	cfg.ElectionTimeoutMin, cfg.ElectionTimeoutMax = 200*time.Millisecond, 240*time.Millisecond
@@ -186,19 +194,19 @@ func TestRestartWithAnotherStateMachine(t *testing.T) {
 			c.Propose("behind")
 			last := c.Propose("the snapshot").LogID.Index
 			c.Agree(22)
-			compared(c, 1)
+			compared(c)
 			odd := c.Others(c.Leader().NodeID())[0]
 			c.Close(odd)
 			others.Store(odd, true)
 			c.Open(odd)
-			if e := stops(c, odd); e.Last < last {
+			if e := stops(c, odd); e.First > last {
 				t.Errorf("the node stops with %v, its states parted up to entry %d", e, last)
 			}
 			others.Delete(odd)
 			c.Open(odd) // by its own snapshot, which the right version wrote
-			compared(c, 2)
+			compared(c)
 			c.Propose("all go on")
-			c.Agree(23)
+			c.Agree(25)
 		})
 	})
 }
@@ -233,7 +241,7 @@ func TestSameStateMachinesAgree(t *testing.T) {
 				c.Propose("behind the snapshot")
 				c.Open(away)
 				listen(away)
-				compared(c, 1)
+				compared(c)
 				if _, err := c.Leader().Restore(t.Context(), bytes.NewReader(testbed.ForeignState(t, "another", "state"))); err != nil {
 					t.Logf("restore: %v", err) // where the leader has changed
 				}
@@ -242,7 +250,7 @@ func TestSameStateMachinesAgree(t *testing.T) {
 					t.Logf("transfer: %v", err)
 				}
 				c.Propose("with another leader")
-				compared(c, 1)
+				compared(c)
 			}
 			for _, s := range told {
 				s.Close()

@@ -36,7 +36,7 @@ var silentEnds = map[string]string{"Watch": "an iterator ends", "EventStream.All
 	"GroupEvents.All": "an iterator ends", "GroupEvents.Next": "ends like EventStream.Next",
 	"Raft.ProposeAsyncContext": "does not begin", "Host.SpreadLeaders": "ends like TransferLeadership", "Host.Remove": "does not begin",
 	"Raft.SubmitAsync": "tells its callback; see TestSubmitAsyncLeavesWithItsContext", "Host.Alive": "ends like Raft.Alive", "Host.Ready": "ends like Raft.Ready",
-	"Raft.Dissolve": "ends like ChangeMembership"}
+	"StoppedNode.Replay": "waits for nothing", "Raft.Dissolve": "ends like ChangeMembership"}
 
 // TestEndedContextsSayWhatWasWaitedFor, for every exported call with a context.
 func TestEndedContextsSayWhatWasWaitedFor(t *testing.T) {

@@ -146,7 +146,10 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 func TestCallsThatWaitAndEnd(t *testing.T) { testbed.Watched(t, testCallsThatWaitAndEnd) }
 
 func testCallsThatWaitAndEnd(t *testing.T) {
-	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: testbed.NoElections})
+	c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Adjust: func(cfg *engine.Config) {
+		testbed.NoElections(cfg)
+		testbed.NoRecords(cfg)
+	}})
 	c.Propose("x")
 	c.AwaitApplied()
 	leader := c.Leader()

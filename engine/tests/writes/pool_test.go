@@ -33,6 +33,7 @@ func withPool(t *testing.T, test func(*testing.T, pooled)) {
 	testbed.Virtually(t, func(t *testing.T) {
 		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true, Cables: true, Away: poolRoundTrip, Adjust: func(cfg *engine.Config) {
 			testbed.LongTimeouts(cfg)
+			testbed.NoRecords(cfg)
 			cfg.SessionsMax, cfg.ForwardTimeout = poolSessionsMax, time.Second
 		}})
 		c.AwaitConnections()
