@@ -271,6 +271,18 @@ func (n *node) expectSessions() (check func()) {
 	}
 }
 
+// closeWithSessions restarts the leader of a healthy cluster if it keeps its state on disk. It must
+// save the answers of any sessions; see [node.expectSessions].
+func (s *run) closeWithSessions() {
+	l := s.leader()
+	if s.over() || !s.opts.OnDisk || l == nil {
+		return
+	}
+	l.stop()
+	l.start()
+	s.await("equal logs after a close with sessions", s.settled)
+}
+
 // needPeerThatIsBehind makes the quorum of a healthy cluster depend on a follower that lacks purged
 // entries, at a time when the leader can take no snapshot: during a restore, or after a crash.
 // Writes must succeed all the same.

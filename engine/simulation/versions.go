@@ -15,13 +15,13 @@ const versionsMax = 3
 
 // drawVersion returns the newest version that a node has in its next life.
 func (n *node) drawVersion() codec.RuleVersion {
-	s, newest := n.s, codec.RuleVersion(1)
+	s, newest := n.s, max(n.versionNeeded, 1) // the files of an earlier cluster may need more
 	switch {
 	case s.trial != nil || mix(s.seed, 0x7e25)%2 == 0:
 	case s.healing:
 		newest = versionsMax
 	default:
-		newest = max(n.versionNeeded, 1+codec.RuleVersion(n.lot(13)%versionsMax))
+		newest = max(newest, 1+codec.RuleVersion(n.lot(13)%versionsMax))
 	}
 	n.highestVersion = max(n.highestVersion, newest)
 	return newest
@@ -44,7 +44,11 @@ func (n *node) refusedForVersion(err error) bool {
 		return false
 	}
 	n.s.tracef("node %d gets a newer state machine: %v", n.id, err)
-	n.versionNeeded = max(n.versionNeeded, refused.Required)
+	if n.versionNeeded >= refused.Required {
+		n.s.violate("node %d has version %d, and is refused: %v", n.id, n.versionNeeded, err)
+		return false
+	}
+	n.versionNeeded = refused.Required
 	return true
 }
 
