@@ -278,7 +278,9 @@ func (s *run) closeWithSessions() {
 	if s.over() || !s.opts.OnDisk || l == nil {
 		return
 	}
-	l.stop()
+	life := l.life
+	l.retire()
+	s.await("the end of a leader that closes", func() bool { return !l.up || l.life != life })
 	l.start()
 	s.await("equal logs after a close with sessions", s.settled)
 }
