@@ -100,16 +100,21 @@ func (l *lines) String() string {
 // open starts a node, and closes it at the end of the test.
 func open(t *testing.T, cfg engine.Config) (*engine.Raft, *lines) {
 	t.Helper()
+	state := new(lines)
+	return openWith(t, cfg, state), state
+}
+
+func openWith(t *testing.T, cfg engine.Config, sm engine.StateMachine) *engine.Raft {
+	t.Helper()
 	if cfg.Listen == "" {
 		cfg.Listen = loopback.Address(t)
 	}
-	state := new(lines)
-	node, err := engine.Open(cfg, state)
+	node, err := engine.Open(cfg, sm)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = node.Close() }) // most are closed before
-	return node, state
+	return node
 }
 
 // leads makes a node stand for election until there is a leader, which saves the timeout. Each

@@ -42,6 +42,9 @@ type running struct {
 	// steady gives the nodes timeouts that a busy machine doesn't exceed, so that they stay ready
 	// and keep their leader.
 	steady bool
+	// program, if not nil, makes a node's state machine from its lines.
+	program func(id int, state *lines) engine.StateMachine
+	keep    engine.LogKeep
 }
 
 type served struct {
@@ -100,7 +103,7 @@ func (c *running) start(id int) {
 	c.Helper()
 	cfg := engine.Config{
 		NodeID: engine.NodeID(id), ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Listen: c.peer(id), SnapshotWriteBytesPerSecond: c.snapshotRate,
-		EntryTime: c.entryTime,
+		EntryTime: c.entryTime, Keep: c.keep,
 	}
 	if c.steady {
 		cfg.ElectionTimeoutMin, cfg.HeartbeatInterval = 5*time.Second, 100*time.Millisecond
@@ -114,7 +117,12 @@ func (c *running) start(id int) {
 		files := c.certificate(id)
 		cfg.TLS = &engine.TLS{Certificate: files.Certificate, Key: files.Key, Authorities: files.Authorities}
 	}
-	node, state := open(c.T, cfg)
+	state := new(lines)
+	var sm engine.StateMachine = state
+	if c.program != nil {
+		sm = c.program(id, state)
+	}
+	node := openWith(c.T, cfg, sm)
 	listener, err := net.Listen("tcp", c.admin(id))
 	if err != nil {
 		c.Fatal(err)
