@@ -66,7 +66,9 @@ func TestRowsReachCSVAndCompare(t *testing.T) {
 	if code != exitOK || !strings.Contains(stdout, ",row\n") || !strings.HasSuffix(stdout, ",'=many\n") {
 		t.Fatalf("exit code %d, want 0 and the names in the last column: %s\n%s", code, stderr, stdout)
 	}
-	if code, stdout, stderr = try("compare", file, "--row", "=many", "--row", "few"); code != exitOK || !strings.Contains(stdout, "\n\nA  =many\nB  few\n") {
+	// A line with the date follows each name if the rows have run in different minutes.
+	code, stdout, stderr = try("compare", file, "--row", "=many", "--row", "few")
+	if code != exitOK || !strings.Contains(stdout, "\n\nA  =many\n") || !strings.Contains(stdout, "\nB  few\n") {
 		t.Errorf("exit code %d, want 0 and both rows: %s\n%s", code, stderr, stdout)
 	}
 	if code, _, stderr = try("compare", file, "--row", "none"); code == exitOK || !strings.Contains(stderr, `"few", "=many"`) {

@@ -249,7 +249,7 @@ func (s *run) restoreAfterPowerCut() {
 	s.cutBetween(holders, laggards, 1)
 	entry, ok := s.writeTo(l, restored)
 	s.cutBetween(holders, laggards, -1)
-	if !ok {
+	if !ok || !l.ghost.disk.holds(entry) { // the followers may be a quorum without the leader
 		return
 	}
 	running := slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return !n.up })

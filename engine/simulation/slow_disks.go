@@ -17,7 +17,8 @@ func (s *run) electOnSlowDisks() {
 	if s.shape.diskStall > 0 {
 		longest = min(longest, s.shape.diskStall*3/4) // beyond the limit, a leader must step down
 	}
-	if longest <= s.shape.timeout {
+	// Nodes of an abandoned history campaign for ever, and each time cost the others a slow sync.
+	if longest <= s.shape.timeout || len(s.check.histories) > 1 {
 		return
 	}
 	sync := logDuration(r, s.shape.timeout, longest)
