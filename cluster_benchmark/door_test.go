@@ -66,7 +66,7 @@ func newDoor(t *testing.T) *door {
 		t.Fatal(err)
 	}
 	d.write(d.root, "bench.sh", string(script))
-	d.write(d.root, "go.mod", "module example.org/suite\n\ngo 1.26\n")
+	d.write(d.root, "go.mod", "module example.org/suite\n\ngo 1.27\n")
 	d.write(d.root, "cluster_benchmark/main.go", doorSuite)
 	return d
 }
@@ -124,12 +124,12 @@ func TestDoor(t *testing.T) {
 	d := newDoor(t)
 	const good, bad = "package main\n\nfunc main() {}\n", "package main\n\nfunc main() { undefined() }\n"
 	for name, source := range map[string]string{"fine": good, "broken": bad} {
-		d.write(d.root, "cluster_benchmark/peers/"+name+"/go.mod", "module example.org/"+name+"\n\ngo 1.26\n")
+		d.write(d.root, "cluster_benchmark/peers/"+name+"/go.mod", "module example.org/"+name+"\n\ngo 1.27\n")
 		d.write(d.root, "cluster_benchmark/peers/"+name+"/main.go", source)
 	}
 	d.write(d.root, "cluster_benchmark/peers/rusty/Cargo.toml", "")
 	// A second build of the same source, with other modules and a tag.
-	d.write(d.root, "cluster_benchmark/peers/fine/fine-new.mod", "module example.org/fine\n\ngo 1.26\n")
+	d.write(d.root, "cluster_benchmark/peers/fine/fine-new.mod", "module example.org/fine\n\ngo 1.27\n")
 	d.write(d.root, "cluster_benchmark/peers/fine/tagged.go", "//go:build fine_new\n\npackage main\n\nfunc init() { println(\"newer\") }\n")
 
 	if got := d.open(); got != "[run quick]\n" {
@@ -206,7 +206,7 @@ func TestDoorStamps(t *testing.T) {
 		t.Fatal(err)
 	}
 	const module = "github.com/millrace/millrace"
-	d.write(d.root, "go.mod", "module "+module+"\n\ngo 1.26\n")
+	d.write(d.root, "go.mod", "module "+module+"\n\ngo 1.27\n")
 	d.write(d.root, ".gitignore", "/bin/\n/exported/\n")
 	d.write(d.root, "cluster_benchmark/result/build.go", string(build))
 	d.write(d.root, "cluster_benchmark/own/own.go", "package own\n\nvar Version string\n")

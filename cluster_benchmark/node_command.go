@@ -210,8 +210,7 @@ func connect(ctx context.Context, plan *setting.Plan, given func(name string) bo
 	}
 	if err != nil {
 		line := fmt.Sprintf("--connect %s: %s", strings.Join(plan.Connect, ","), strings.Join(strings.Fields(err.Error()), " "))
-		var wrong *node.ClusterError
-		if errors.As(err, &wrong) {
+		if _, ok := errors.AsType[*node.ClusterError](err); ok {
 			return usagef("%s", line)
 		}
 		return errors.New(line)

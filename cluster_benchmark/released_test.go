@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -72,9 +73,7 @@ func TestReleasedProfiles(t *testing.T) {
 			}
 		}
 		want := map[string]string{}
-		for key, value := range defaults {
-			want[key] = value
-		}
+		maps.Copy(want, defaults)
 		for _, word := range words[1:] {
 			key, value, _ := strings.Cut(word, "=")
 			want[key] = value

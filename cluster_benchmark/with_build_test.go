@@ -23,11 +23,11 @@ func newWithDoor(t *testing.T) *withDoor {
 	d.addLinker()
 	for _, dir := range []string{"private", "private-fork", "common", "common-old"} {
 		name, _, _ := strings.Cut(dir, "-")
-		d.write(d.home, dir+"/go.mod", "module example.org/"+name+"\ngo 1.26\n")
+		d.write(d.home, dir+"/go.mod", "module example.org/"+name+"\ngo 1.27\n")
 		d.write(d.home, dir+"/a.go", "package "+name+`; var Copy = "`+dir+`"`)
 		d.write(d.home, dir+"/more/a.go", "package more")
 	}
-	d.write(d.root, "go.mod", "module example.org/suite\ngo 1.26\nrequire example.org/common v1.1.0\n")
+	d.write(d.root, "go.mod", "module example.org/suite\ngo 1.27\nrequire example.org/common v1.1.0\n")
 	d.write(d.root, "cluster_benchmark/own/own.go", "package own; var Version string")
 	d.write(d.root, "cluster_benchmark/main.go", `package main
 import ("example.org/suite/cluster_benchmark/own"; _ "example.org/common/more")
@@ -36,7 +36,7 @@ func main() { println("version", own.Version) }`)
 import ("example.org/private"; "example.org/common")
 func init() { defer func() { println(private.Copy, common.Copy, recover() == nil) }(); panic(nil) }`)
 	d.write(d.home, "mine/go.mod", `module example.org/mine
-go 1.26
+go 1.27
 require example.org/private v1.0.0
 require example.org/common v1.1.0
 replace example.org/private => ../private

@@ -135,8 +135,7 @@ func ExampleSetQuorum() {
 	fmt.Println(leader.Membership().Configs)
 
 	_, err = leader.ChangeMembership(ctx, engine.SetQuorum(engine.QuorumSystem{Kind: engine.QuorumFlexible, Election: 2, Write: 2}))
-	var miss *engine.IntersectionError
-	if errors.As(err, &miss) {
+	if miss, ok := errors.AsType[*engine.IntersectionError](err); ok {
 		fmt.Println("nothing in common:", miss.Quorums)
 	}
 	// Output:

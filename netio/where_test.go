@@ -16,7 +16,7 @@ import (
 func TestOwnHost(t *testing.T) {
 	t.Parallel()
 	hosts := func(text string) (all []netip.Addr) {
-		for _, host := range strings.Fields(text) {
+		for host := range strings.FieldsSeq(text) {
 			all = append(all, netip.MustParseAddr(host))
 		}
 		return all

@@ -129,7 +129,7 @@ func TestForecastRefusesOnlyLateCalls(t *testing.T) {
 // proposeEach proposes an entry of 100 bytes for each letter. Capital letters are bulk.
 func proposeEach(t *testing.T, in *Intake, letters string) {
 	t.Helper()
-	for _, letter := range strings.Split(letters, "") {
+	for letter := range strings.SplitSeq(letters, "") {
 		p := &Proposal{Data: []byte(strings.Repeat(letter, 100)), Bulk: letter < "a"}
 		if err := in.SubmitAsync(p, func(Result, error) {}); err != nil {
 			t.Fatal(err)

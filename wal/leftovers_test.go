@@ -147,12 +147,10 @@ func TestRefusedHousekeepingIsRepeated(t *testing.T) {
 			}
 			g.purge(1)
 			p := place{fs: w.mem, cfg: w.cfg}
-			time.Sleep(5 * retryPause)
-			synctest.Wait()
+			synctest.Sleep(5 * retryPause)
 			before := len(p.segments(t))
 			released.Store(true)
-			time.Sleep(2 * retryPause)
-			synctest.Wait()
+			synctest.Sleep(2 * retryPause)
 			if after := len(p.segments(t)); before < 6 || after > 2 || g.err != nil {
 				t.Errorf("%s held: %d segments, then %d; %v", what, before, after, g.err)
 			}

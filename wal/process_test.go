@@ -346,7 +346,7 @@ func straceSyncsBeforeEachAck(t *testing.T, p place) {
 	// A segment may begin before the last write of the one before is acknowledged, so its name
 	// matters only once it is used.
 	sinceAck, folderDue, used := 0, false, false
-	for _, line := range strings.Split(string(b), "\n") {
+	for line := range strings.SplitSeq(string(b), "\n") {
 		if m := syncOf.FindStringSubmatch(line); m != nil {
 			switch {
 			case m[1] == p.folder():
@@ -470,7 +470,7 @@ func straceReclaimsInOrder(t *testing.T, p place) {
 		unlinking
 	)
 	state, files, last, folderDue := idle, 0, "", false
-	for _, line := range strings.Split(string(b), "\n") {
+	for line := range strings.SplitSeq(string(b), "\n") {
 		was := state
 		switch m := unlinked.FindStringSubmatch(line); {
 		case synced(line, mark+tempSuffix):

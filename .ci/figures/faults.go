@@ -153,7 +153,7 @@ func (s series) orZero(figure string, i int) float64 {
 
 // largest returns the largest of the numbers in a text.
 func largest(numbers string) (most float64) {
-	for _, word := range strings.Fields(numbers) {
+	for word := range strings.FieldsSeq(numbers) {
 		if v, err := strconv.ParseFloat(word, 64); err == nil {
 			most = max(most, v)
 		}

@@ -153,17 +153,6 @@ module() {
     go test -vet=off -short -timeout 10m ./...
 }
 
-# with_newest_go runs the README's tests, and those of the nested modules, with the newest Go.
-with_newest_go() {
-    local file
-    newest_go_ready tests || return 0
-    export GOTOOLCHAIN=$newest_go
-    MILLRACE_FULL="" go test -timeout 30m ./...
-    for file in $(git ls-files '*/go.mod'); do
-        go test -C "$(dirname "$file")" -short -timeout 10m ./...
-    done
-}
-
 # against_releases FOLDER [FLAG...] runs tests that compare the present code with released versions.
 against_releases() {
     if git cat-file -e "$(grep -v '^#' .ci/released | tail -n 1)^{commit}" 2>/dev/null; then

@@ -2,16 +2,6 @@
 # Installs the programs that steps need, as root on Debian. Elsewhere a step without its program is
 # left out. Sourced by .ci/run.
 
-# The README promises the Go of go.mod "or newer". Raise this with each release of Go.
-newest_go=go1.27.5
-
-# newest_go_ready WHAT lets the go command fetch that toolchain, or records that a check is left out and fails.
-newest_go_ready() {
-    GOTOOLCHAIN=$newest_go go version && return
-    left_out "$1 with $newest_go (no such toolchain)"
-    return 1
-}
-
 have() { command -v "$1" >/dev/null; }
 
 # apt_ready succeeds if packages can be installed. It updates the package lists once per run.

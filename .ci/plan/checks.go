@@ -127,7 +127,7 @@ func isForWindows(file string) bool {
 	return strings.HasSuffix(file, "_windows.go") || strings.HasSuffix(file, "_windows_test.go")
 }
 
-// platformChecks returns the checks for other systems, processors and toolchains. Most of them
+// platformChecks returns the checks for other systems and processors. Most of them
 // install an emulator or build the standard library again, so few files start them.
 func platformChecks() []check {
 	return []check{
@@ -137,7 +137,6 @@ func platformChecks() []check {
 		{name: "programs under Wine", command: "wine_programs"},
 		{name: "tests as arm64", command: "as_arm64"},
 		{name: "Linux 6.12", command: "older_kernel"},
-		{name: "tests with the newest Go", command: "with_newest_go"},
 	}
 }
 
@@ -150,10 +149,7 @@ var inVirtualTime = []string{"engine/storagetest", "engine/tests/histories", "en
 
 func raceCommand(folder string) string {
 	if slices.Contains(inVirtualTime, folder) {
-		// In Go 1.26 the timers of a synctest bubble share one state of the race detector, which
-		// can crash if two processors run them at once (golang/go#78156). It finds races on one,
-		// too.
-		return "race " + folder + " -timeout 1h -cpu 1"
+		return "race " + folder + " -timeout 1h"
 	}
 	return "race " + folder
 }

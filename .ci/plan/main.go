@@ -60,8 +60,7 @@ func (r repository) git(args ...string) (string, error) {
 	c := exec.Command("git", args...)
 	c.Dir = string(r)
 	out, err := c.Output()
-	var failed *exec.ExitError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		return "", fmt.Errorf("%s: %w: %s", strings.Join(c.Args, " "), err, strings.TrimSpace(string(failed.Stderr)))
 	}
 	return strings.TrimSuffix(string(out), "\n"), err

@@ -25,7 +25,7 @@ func newSample(t *testing.T) *sample {
 	s := &sample{repository: repository(t.TempDir()), t: t}
 	s.mustGit("init", "--initial-branch=main")
 	for file, text := range map[string]string{
-		"go.mod":                               "module " + modulePath + "\n\ngo 1.26\n",
+		"go.mod":                               "module " + modulePath + "\n\ngo 1.27\n",
 		"codec/codec.go":                       "package codec\n",
 		"codec/fuzz_test.go":                   fuzzFile("codec", "FuzzFrame"),
 		"wal/wal.go":                           "package wal\n\nimport _ \"github.com/millrace/millrace/codec\"\n",

@@ -11,14 +11,12 @@ permissions:
 
 jobs:
   commands:
-    name: ${{ matrix.os }}, Go ${{ matrix.go }}
+    name: ${{ matrix.os }}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 50
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
-        go: ["1.26.x", stable] # go.mod names the oldest release that works
         include:
           - os: ubuntu-latest
             benchmark: ./bench.sh run million
@@ -36,7 +34,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: ${{ matrix.go }}
+          go-version: stable
           check-latest: true
       - run: ${{ matrix.benchmark }}
       - run: ${{ matrix.test }}

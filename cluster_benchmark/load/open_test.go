@@ -108,9 +108,6 @@ func TestStallInAnOpenLoop(t *testing.T) {
 // put again, and has failed.
 func TestRefusalsInAnOpenLoop(t *testing.T) {
 	t.Parallel()
-	if raceEnabled {
-		t.Skip("the race detector does not stand so many timers")
-	}
 	for _, cfg := range []Config{{Clients: 1100, Rate: 1000}, {Clients: 5, Rate: 1000, Batch: 10}} {
 		synctest.Test(t, func(t *testing.T) {
 			begun := time.Now()
@@ -292,9 +289,6 @@ func (oversleeper) Close()                  {}
 // TestLateGenerator: what a client sleeps too long is in the latency and is told; what it did not
 // issue in time is owed.
 func TestLateGenerator(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector does not stand so many timers")
-	}
 	synctest.Test(t, func(t *testing.T) {
 		s := newServer(200, 16, always(0)) // no client comes back later and takes what is due meanwhile
 		cfg := Config{Clients: 200, Inflight: 1, Batch: 1, Payload: 16, Rate: 1000, Arrivals: setting.ArrivalsConstant, Duration: 10 * time.Second}

@@ -26,8 +26,7 @@ func (e *ValueError) Error() string {
 // the line of the setting.
 func InFile(file string, lines map[string]int, err error) error {
 	e := &FileError{File: file, Problem: err.Error()}
-	var value *ValueError
-	if errors.As(err, &value) {
+	if value, ok := errors.AsType[*ValueError](err); ok {
 		e.Line = lines[value.Setting]
 	}
 	return e

@@ -347,7 +347,7 @@ func (s *shownProcess) process(to chan<- prometheus.Metric, log *wal.Stats, netw
 	}
 	if network != nil {
 		collect(to, s.network, network)
-		for cause := netio.Cause(0); cause < netio.CauseEnd; cause++ {
+		for cause := range netio.CauseEnd {
 			to <- prometheus.MustNewConstMetric(s.troubles, prometheus.CounterValue, float64(network.By[cause]), cause.String())
 		}
 	}

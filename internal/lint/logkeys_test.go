@@ -56,7 +56,7 @@ func checkLogKeys(t *tree, page string, folders ...string) []string {
 	var problems []string
 	known, used := map[string]bool{}, map[string]bool{}
 	for _, row := range listedKeys.FindAllStringSubmatch(page, -1) {
-		for _, key := range strings.Split(row[1], ", ") {
+		for key := range strings.SplitSeq(row[1], ", ") {
 			known[strings.Trim(key, "`")] = true
 		}
 	}

@@ -11,8 +11,7 @@ import (
 
 // pass lets virtual time pass.
 func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 }
 
 func sized(bytes int64) Work { return Work{Bytes: bytes, Done: func() int64 { return bytes }} }

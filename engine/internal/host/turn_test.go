@@ -88,8 +88,7 @@ func TestCallAtEachStepOfATurn(t *testing.T) {
 				}
 			}
 			m.turn.Start()
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			if want := slices.Concat(turn, turn); !slices.Equal(steps, want) {
 				t.Errorf("after a call during %s: %v, want %v", step, steps, want)
 			}
@@ -121,8 +120,7 @@ func TestRoundsWithoutACall(t *testing.T) {
 				}
 			}
 			m.turn.Start()
-			time.Sleep(time.Minute)
-			synctest.Wait()
+			synctest.Sleep(time.Minute)
 			if !slices.Equal(got, c.want) {
 				t.Errorf("%s: rounds at %v, want %v", name, got, c.want)
 			}
@@ -172,8 +170,7 @@ func TestBusyAndRestingMembersTakeTurns(t *testing.T) {
 			for _, m := range append(crowd, other) {
 				m.turn.Call()
 			}
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			if other.rounds != 2 {
 				t.Errorf("the others rest: %v; a member got no round in two passes", crowdRests)
 			}
@@ -227,8 +224,7 @@ func TestDeadlinesOfSeveralMembers(t *testing.T) {
 				all[i].Set(0, due*time.Second)
 			}
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if !slices.Equal(got, want) {
 			t.Errorf("called after %d seconds, want %d", got, want)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -187,12 +188,7 @@ func (g *grid) count(taken int) {
 }
 
 func contains(victims []int, i int) bool {
-	for _, v := range victims {
-		if v == i {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(victims, i)
 }
 
 func (g *grid) stop(i int) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"testing"
 	"time"
 
@@ -36,9 +37,7 @@ func (m keptMachine) capture() *machineState {
 	for id, at := range m.at {
 		s.Puts[[2]uint64{id.client, id.serial}] = at
 	}
-	for client, serial := range m.last {
-		s.Last[client] = serial
-	}
+	maps.Copy(s.Last, m.last)
 	return &s
 }
 

@@ -62,8 +62,7 @@ func TestEveryCallWakesItsGroup(t *testing.T) {
 					return <-read
 				},
 			} {
-				time.Sleep(3 * time.Second) // the group comes to rest
-				synctest.Wait()
+				synctest.Sleep(3 * time.Second) // the group comes to rest
 				began := time.Now()
 				if err := call(); err != nil || time.Since(began) > 0 {
 					t.Errorf("%s %s: %v after %v, want success at once", name, kind, err, time.Since(began))

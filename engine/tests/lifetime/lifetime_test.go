@@ -153,8 +153,7 @@ func (l *life) rest() {
 	}
 
 	// Members stay connected to a removed node for twice the longest election timeout.
-	time.Sleep(5 * l.electionTimeout)
-	synctest.Wait()
+	synctest.Sleep(5 * l.electionTimeout)
 }
 
 // wantClosedStatesCollected relies on the collections in [life.measure].

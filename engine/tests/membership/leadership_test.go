@@ -445,8 +445,7 @@ func TestLeaderWhoseStateMachineHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := testbed.AwaitEvent(t, s, func(e engine.RoleChanged) bool { return e.Before == consensus.Leader })
-		var stall *replica.ApplyStallError
-		if !errors.As(e.Cause, &stall) {
+		if _, ok := errors.AsType[*replica.ApplyStallError](e.Cause); !ok {
 			t.Errorf("it stepped down because of %v, want an ApplyStallError", e.Cause)
 		}
 		successor := c.LeaderAmong(c.Others(leader.NodeID()))

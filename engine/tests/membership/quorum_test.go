@@ -208,8 +208,7 @@ func TestRemovedLeaderHandsOver(t *testing.T) {
 		}
 		settled(c, rest, rest...)
 		_, err := leader.Propose(t.Context(), nil)
-		var elsewhere *engine.NotLeaderError
-		if !errors.As(err, &elsewhere) {
+		if _, ok := errors.AsType[*engine.NotLeaderError](err); !ok {
 			t.Errorf("the removed leader answers %v", err)
 		}
 		c.Close(leader.NodeID())

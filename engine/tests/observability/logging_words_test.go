@@ -27,7 +27,7 @@ func logKeys(t *testing.T) map[string]bool {
 	_, table, _ := strings.Cut(string(doc), "\n## Attributes\n")
 	keys := map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| (`.+?`) \\|").FindAllStringSubmatch(table, -1) {
-		for _, key := range strings.Split(row[1], ", ") {
+		for key := range strings.SplitSeq(row[1], ", ") {
 			keys[strings.Trim(key, "`")] = true
 		}
 	}

@@ -78,12 +78,11 @@ func testFatesWhileBusy(t *testing.T) {
 	must(t, err, "ErrInFlight", engine.FateNotDone)
 	cancel()
 	must(t, <-unknown, "OpenCommandError", engine.FateUnknown)
-	var quorum *engine.QuorumError
 	for wait := 20 * time.Millisecond; ; wait *= 2 { // until there was time to find out how far the node must be
 		soon, end := context.WithTimeout(ctx, wait)
 		err := testbed.Err(r.EnsureLinearizable(soon))
 		end()
-		if !errors.As(err, &quorum) {
+		if _, ok := errors.AsType[*engine.QuorumError](err); !ok {
 			must(t, err, "LagError", engine.FateNotDone)
 			break
 		}

@@ -52,8 +52,7 @@ func stepsDownWhenItHangs(t *testing.T, c *testbed.Cluster, leader *engine.Raft)
 		t.Errorf("the others commit without the leader's disk, but: %v", err)
 	}
 	e := testbed.AwaitEvent(t, s, func(e engine.RoleChanged) bool { return e.Before == consensus.Leader })
-	var stall *engine.DiskStallError
-	if !errors.As(e.Cause, &stall) {
+	if _, ok := errors.AsType[*engine.DiskStallError](e.Cause); !ok {
 		t.Errorf("it stepped down because of %v, want a DiskStallError", e.Cause)
 	}
 	c.LeaderAmong(c.Others(leader.NodeID()))

@@ -67,7 +67,7 @@ impl Drop for Connection {
 
 fn send(outbox: &Outbox, message: &impl Serialize) {
     outbox.send(|out| {
-        postcard::to_io(message, out).expect("BUG: a message can't be encoded");
+        postcard::to_extend(message, out).expect("BUG: a message can't be encoded");
     });
 }
 

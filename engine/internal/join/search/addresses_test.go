@@ -23,7 +23,7 @@ func TestEntryStandsForOneNode(t *testing.T) {
 		{"", "no such host"},
 	} {
 		e, answers := entry{name: "node:1"}, map[string]answer{}
-		for _, text := range strings.Fields(c.answers) {
+		for text := range strings.FieldsSeq(c.answers) {
 			address, node, _ := strings.Cut(text, "=")
 			e.addresses = append(e.addresses, address)
 			switch node {
