@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 // forwardCall is a blocking write that is forwarded to the leader. It is pooled after a success, to

@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/leaks"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m) }

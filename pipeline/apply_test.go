@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // TestRetriesAmongNewCommands get their own answers, also behind a frame without callers.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // keptJournal is a journal with snapshots; its state is its lines.

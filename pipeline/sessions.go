@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // Sessions is the session table as of a capture, not yet encoded; [Captured].Sessions has the

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // timed is a state machine on disk that records the times of its entries, in milliseconds.

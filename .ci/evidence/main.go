@@ -29,9 +29,9 @@ type step struct {
 }
 
 var steps = []step{
-	{"simulator", "simulator, one Raft group", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -v", simulated},
-	{"groups", "simulator, 2 to 4 groups on the same hosts", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -groups -1 -v", simulated},
-	{"ondisk", "simulator, state machines on disk", "go test -count 1 -timeout 0 ./engine/simulation -run TestSeeds$ -ondisk -v", simulated},
+	{"simulator", "simulator, one Raft group", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -v", simulated},
+	{"groups", "simulator, 2 to 4 groups on the same hosts", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -groups -1 -v", simulated},
+	{"ondisk", "simulator, state machines on disk", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -ondisk -v", simulated},
 	{"log", "power cuts of a log", "env MILLRACE_LONG=1 go test -count 1 -timeout 0 ./wal -run TestCrash -v", cutLogs},
 	{"log-disks", "power cuts of a busy log on ext4 and XFS", "go test -count 1 -timeout 0 -tags root ./wal -run PowerCutOfABusyLog -v", cutLogs},
 	{"nodes", "power cuts of whole nodes", "go test -count 1 -timeout 0 ./engine/tests/crash -run TestPowerCut -v", cutNodes},
@@ -40,9 +40,9 @@ var steps = []step{
 	{"chaos-direct", "fault injection, direct writes on all nodes", "./bench.sh chaos --wal-writes direct", injected},
 	{"chaos-loops", "fault injection, event loops with TLS, tidwall/wal and S2",
 		"./bench.sh chaos --net gnet-tls --wal-backend tidwall --compression s2", injected},
-	{"planted", "planted bugs", "go test -count 1 -timeout 0 ./engine/simulation -run TestPlantedAreFound -v", nil},
-	{"search", "search", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestSearch$ -v -scenario all", nil},
-	{"search-planted", "search, planted bugs", "go test -count 1 -timeout 0 ./engine/simulation/search -run TestPlantedAreFound -v -planted all", nil},
+	{"planted", "planted bugs", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestPlantedAreFound -v", nil},
+	{"search", "search", "go test -count 1 -timeout 0 ./engine/internal/simulation/search -run TestSearch$ -v -scenario all", nil},
+	{"search-planted", "search, planted bugs", "go test -count 1 -timeout 0 ./engine/internal/simulation/search -run TestPlantedAreFound -v -planted all", nil},
 }
 
 // sections has the text of the steps that are no line in the first table. Its first paragraph goes

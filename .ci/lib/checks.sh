@@ -172,22 +172,22 @@ compared_sites() { against_releases engine/tests/sites -timeout 1h -run '^TestAg
 certified_hash() { GOFIPS140=v1.0.0 go_test wal/snapshot; }
 
 invariants() {
-    go_test engine/simulation -tags invariants -run '^TestSeeds$'
+    go_test engine/internal/simulation -tags invariants -run '^TestSeeds$'
     go_test engine/internal/replica -tags invariants
 }
 
 # planted checks that the simulator finds its planted bugs.
 planted() {
     if [ "$everything" ]; then
-        go_test engine/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000 -plantedsaved "$PWD/.ci/evidence/planted.txt"
+        go_test engine/internal/simulation -timeout 3h -run Planted -planted all -plantedseeds 4000 -plantedsaved "$PWD/.ci/evidence/planted.txt"
     else
-        go_test engine/simulation -run Planted -planted few
+        go_test engine/internal/simulation -run Planted -planted few
     fi
 }
 
 # planted_compile FOLDER checks that the planted bugs in a package still compile.
 planted_compile() {
-    go_test engine/simulation/internal/planted -run '^TestPlantedCompile$' -compile "$1"
+    go_test engine/internal/simulation/internal/planted -run '^TestPlantedCompile$' -compile "$1"
 }
 
 # chaos GROUPS leases|default injects faults. The seed comes from the files, so that a second run

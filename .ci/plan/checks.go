@@ -111,7 +111,7 @@ func (t *tree) engineChecks() []check {
 		{name: "sites against releases", command: "compared_sites", watched: anyOf(engine, below(siteSources...))},
 		{name: "many sites", command: "many_sites", watched: below(flowSources...)},
 		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
-		{name: "planted bugs", command: "planted", watched: filesOf("engine/simulation")},
+		{name: "planted bugs", command: "planted", watched: filesOf("engine/internal/simulation")},
 		{name: "fault injection with groups", command: "chaos 4 default", watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
 		{name: "fault injection with groups and lease reads", command: "chaos 4 leases"},
 		{name: "fault injection", command: "chaos 1 default"},
@@ -141,7 +141,7 @@ func platformChecks() []check {
 }
 
 // withoutGoroutines lists the packages in which the race detector has nothing to find.
-var withoutGoroutines = []string{".", "codec", "internal/lint", "internal/sealing", "engine/consensus", "engine/simulation", searchFolder, "cluster_benchmark/report"}
+var withoutGoroutines = []string{".", "codec", "internal/lint", "internal/sealing", "engine/consensus", "engine/internal/simulation", searchFolder, "cluster_benchmark/report"}
 
 // inVirtualTime lists the packages whose tests only compute. Under the race detector they need up
 // to ten minutes of a core, so a slow machine would exceed the usual timeout.
@@ -162,7 +162,7 @@ var (
 )
 
 // searchFolder is the package of the search. Its long form tests the packages in searched.
-const searchFolder = "engine/simulation/search"
+const searchFolder = "engine/internal/simulation/search"
 
 var searched = []string{"engine/consensus", "engine/internal/identity", "engine/internal/peers", "engine/internal/replica", "internal/origin"}
 
@@ -171,7 +171,7 @@ func isSearched(file string) bool {
 }
 
 // plantedFolders has the planted bugs of the simulator and of the search.
-var plantedFolders = []string{"engine/simulation/{,search/}testdata/planted/"}
+var plantedFolders = []string{"engine/internal/simulation/{,search/}testdata/planted/"}
 
 // packageChecks returns the checks of one package.
 func (t *tree) packageChecks(folder string) (checks []check) {

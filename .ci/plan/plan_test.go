@@ -93,13 +93,13 @@ func TestWatchesOfThisRepository(t *testing.T) {
 			"{engine/a_test,examples/kv/a}.go"},
 		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
 			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
-		"planted bugs compile in pipeline": {"{pipeline/a.go,codec/a.go,engine/simulation/testdata/planted/a.txt}",
+		"planted bugs compile in pipeline": {"{pipeline/a.go,codec/a.go,engine/internal/simulation/testdata/planted/a.txt}",
 			"{pipeline/a_test,examples/kv/a}.go"},
 		"planted bugs compile in engine/internal/replica": {"{engine/internal/replica,pipeline}/a.go", "examples/kv/a.go"},
 		"upgrades":                {"{engine/a.go,.ci/released}", "engine/a_test.go"},
 		"root wal":                {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
 		"root engine/tests/crash": {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
-		"long " + searchFolder:    {"{engine/consensus,engine/internal/peers,engine/simulation/search,internal/origin}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
+		"long " + searchFolder:    {"{engine/consensus,engine/internal/peers,engine/internal/simulation/search,internal/origin}/a.go", "engine/internal/{host/a,peers/a_test}.go"},
 	} {
 		for _, file := range expand(c.started, c.notStarted) {
 			want := slices.Contains(expand(c.started), file)

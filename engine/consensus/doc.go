@@ -86,7 +86,7 @@
 //	status.go, refuse.go, errors.go                  inspection, refused requests, errors
 //
 // testdata contains traces of whole scenarios. paper_test.go follows the sections of the
-// dissertation. Package engine/simulation runs whole clusters under faults.
+// dissertation. Package engine/internal/simulation runs whole clusters under faults.
 //
 // Votes are openraft's (term, node, committed), compared by [codec.Vote.Covers] in the vote mode of
 // the membership.

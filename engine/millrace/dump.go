@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // dumper prints entries.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/engine/simulation"
+	"github.com/millrace/millrace/engine/internal/simulation"
 	"github.com/millrace/millrace/pipeline"
 )
 

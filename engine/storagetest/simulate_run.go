@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/engine/simulation"
+	"github.com/millrace/millrace/engine/internal/simulation"
 	"github.com/millrace/millrace/pipeline"
 )
 

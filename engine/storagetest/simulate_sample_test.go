@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/engine/simulation"
+	"github.com/millrace/millrace/engine/internal/simulation"
 	"github.com/millrace/millrace/internal/testenv"
 )
 

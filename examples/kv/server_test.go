@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // web runs three nodes in this process, each with its own server.

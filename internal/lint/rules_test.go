@@ -12,7 +12,7 @@ import (
 // packages that are added later. Each exception has a reason, and an unnecessary one fails.
 
 // belowEngine is the layers on which the engine is built.
-var belowEngine = []string{"codec", "internal/...", "netio/...", "pipeline/...", "wal/..."}
+var belowEngine = []string{"codec", "internal/...", "netio/...", "pipeline", "wal/..."}
 
 // withLowerLayers returns the patterns and those of belowEngine.
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
@@ -28,14 +28,14 @@ var mayImport = map[string][]string{
 	"internal/...": {"codec", "internal/..."},
 
 	// The hot path. None of the three imports another.
-	"netio/...":    {"codec", "internal/...", "netio/..."},
-	"pipeline/...": {"codec", "internal/...", "pipeline/..."},
-	"wal/...":      {"codec", "internal/...", "wal/..."},
-	"wal/vfs/...":  {"internal/datadir", "internal/errno"},
+	"netio/...":   {"codec", "internal/...", "netio/..."},
+	"pipeline":    {"codec", "internal/...", "pipeline"},
+	"wal/...":     {"codec", "internal/...", "wal/..."},
+	"wal/vfs/...": {"internal/datadir", "internal/errno"},
 
 	// The parts of the engine.
-	"engine/internal/...": withLowerLayers("engine/consensus", "engine/internal/...", "engine/shipment"),
-	"engine/shipment/...": {"codec", "wal/..."},
+	"engine/internal/...":          withLowerLayers("engine/consensus", "engine/internal/..."),
+	"engine/internal/shipment/...": {"codec", "wal/..."},
 
 	// Its pure parts, which must not reach a clock or a goroutine through another package.
 	"engine/consensus/...":        {"codec", "engine/internal/inflight", "internal/blocks", "internal/origin"},
@@ -45,15 +45,15 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "internal/blocks", "internal/origin"},
 	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/cause", "internal/futile", "internal/origin", "internal/share", "pipeline/...", "wal"},
+		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/cause", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
 	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
-		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/shipment",
-		"internal/datadir", "internal/origin", "internal/progress", "pipeline/...", "wal/..."},
+		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/internal/shipment",
+		"internal/datadir", "internal/origin", "internal/progress", "internal/session", "pipeline", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
-	"engine":                 withLowerLayers("engine/consensus", "engine/internal/...", "engine/shipment", "engine/storagetest"),
-	"engine/simulation/...":  {"codec", "engine/consensus", "engine/internal/...", "engine/shipment", "engine/simulation/internal/...", "internal/errno", "internal/origin", "pipeline/...", "wal/..."},
-	"engine/storagetest/...": {"codec", "engine/simulation", "pipeline", "wal/..."},
+	"engine":                         withLowerLayers("engine/consensus", "engine/internal/...", "engine/storagetest"),
+	"engine/internal/simulation/...": {"codec", "engine/consensus", "engine/internal/...", "internal/errno", "internal/origin", "internal/session", "pipeline", "wal/..."},
+	"engine/storagetest/...":         {"codec", "engine/internal/simulation", "pipeline", "wal/..."},
 
 	// Packages on top of the engine use its exported API.
 	"engine/...":                  withLowerLayers("engine", "engine/consensus"),
@@ -90,6 +90,8 @@ var pureLayer = layer{
 		"engine/internal/offline":     "reads and writes the files of stopped nodes",
 		"engine/internal/optional":    "names methods of logs and transports",
 		"engine/internal/repair":      "moves files",
+		"engine/internal/shipment":    "sends and receives files",
+		"engine/internal/simulation":  "runs the pure code, and prints what it finds",
 		"engine/internal/slots":       "is shared by the groups of a host, under a lock",
 		"engine/internal/space":       "deletes files",
 		"engine/internal/storage":     "owns the files of a process",

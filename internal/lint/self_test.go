@@ -60,7 +60,7 @@ func TestSelfImports(t *testing.T) {
 		one("sibling in a test", "netio/a_test.go", file("pipeline"), "imports pipeline"),
 		one("own parent", "wal/vfs/a.go", file("wal"), "imports wal"),
 		one("consensus reaches out", "engine/consensus/a.go", file("pipeline"), "imports pipeline"),
-		one("simulator imported", "engine/a.go", file("engine/simulation"), "imports engine/simulation"),
+		one("simulator imported", "engine/a.go", file("engine/internal/simulation"), "imports engine/internal/simulation"),
 		one("profiles for the suite alone", "engine/a.go", file("profiles"), "imports profiles"),
 		one("example imports suite", "examples/kv/a.go", file("cluster_benchmark/load"), "imports cluster_benchmark/load"),
 		one("new package in a subtree", "wal/index/a.go", file("codec")),

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/storage"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 // Life has the parts of a member from [Life.Start] to [Life.Close]. Each field is set by the step

@@ -1,5 +1,5 @@
 // Package replica is one member of a Raft group as a passive object. Package engine runs it on real
-// nodes, and engine/simulation runs the same code under injected faults.
+// nodes, and engine/internal/simulation runs the same code under injected faults.
 //
 //	             Inbox: packets, requests of callers, results of background work
 //	               |

@@ -7,8 +7,8 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 // entryTimes decides when a leader writes the time to the log; [timekeeper] decides which time. The

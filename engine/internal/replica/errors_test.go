@@ -3,7 +3,7 @@ package replica
 import (
 	"testing"
 
-	"github.com/millrace/millrace/pipeline/session"
+	"github.com/millrace/millrace/internal/session"
 )
 
 // Peers recognize these errors by their text. After a change, callers in a cluster of mixed

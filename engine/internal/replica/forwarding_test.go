@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 func forwarding1(data string) (*Forward, *answers) {

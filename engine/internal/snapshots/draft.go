@@ -3,7 +3,7 @@ package snapshots
 import (
 	"fmt"
 
-	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/engine/internal/shipment"
 )
 
 // Env runs a group's work outside the rounds of its member. None of its functions but Sleep may

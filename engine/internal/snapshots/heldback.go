@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/engine/internal/shipment"
 )
 
 const (

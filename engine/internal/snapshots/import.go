@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/internal/origin"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
-	"github.com/millrace/millrace/pipeline/session"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 

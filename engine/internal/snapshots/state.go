@@ -2,7 +2,7 @@ package snapshots
 
 import (
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/shipment"
+	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 

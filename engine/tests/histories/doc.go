@@ -46,9 +46,9 @@
 // TestWithoutAdmission repeats TestHistories with Config.NoAdaptiveAdmission, on one node and on
 // all.
 //
-// Some bugs in engine/simulation/testdata/planted name a test here, which must find them:
+// Some bugs in engine/internal/simulation/testdata/planted name a test here, which must find them:
 //
-//	go test ./engine/simulation -run PlantedFailTheirTests -planted open_session_reuses_id
+//	go test ./engine/internal/simulation -run PlantedFailTheirTests -planted open_session_reuses_id
 //
 // # Reading order
 //

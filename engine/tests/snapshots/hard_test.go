@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/wal/vfs"
 )
 

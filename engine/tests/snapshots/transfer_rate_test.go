@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/engine/shipment"
 	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/internal/testenv"
 )

@@ -252,7 +252,7 @@ func TestErrorsAreInTheTable(t *testing.T) {
 	}
 	below := map[string]bool{}
 	for _, folder := range []string{
-		"codec", "pipeline", "pipeline/session", "engine/consensus", "engine/shipment", "wal", "wal/snapshot", "wal/vfs", "netio",
+		"codec", "pipeline", "internal/session", "engine/consensus", "engine/internal/shipment", "wal", "wal/snapshot", "wal/vfs", "netio",
 	} {
 		inner, theirs := declaredErrors(t, path.Join("../../..", folder))
 		maps.Copy(aliases, theirs)

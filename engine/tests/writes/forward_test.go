@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/netio"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 func TestFollowerForwardsOnRequest(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/internal/site"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/netio"
-	"github.com/millrace/millrace/pipeline/session"
 )
 
 // TestBlockedSessionLogsOnce, with the cure, but not while Do pauses between two attempts.
