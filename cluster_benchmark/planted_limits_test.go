@@ -14,9 +14,9 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/simdisk"
 	"github.com/millrace/millrace/cluster_benchmark/workload"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // plantedLimit names the variable that makes the test binary register a workload with a limit.
@@ -74,7 +74,7 @@ func workForSixSeconds() {
 
 type slowSnapshot struct{ *rejecting }
 
-func (s slowSnapshot) Snapshot() (pipeline.SnapshotSource, error) {
+func (s slowSnapshot) Snapshot() (contract.SnapshotSource, error) {
 	workForSixSeconds()
 	return s.rejecting.Snapshot()
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/own"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/brief"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // This file adapts the commands to a user's workload, which "bench.sh --with" links in.
@@ -114,12 +114,12 @@ var inspectWorkload = sync.OnceValues(func() (found inspected, err error) {
 	if err != nil {
 		return found, err
 	}
-	_, found.takesSnapshots = sm.(pipeline.Snapshotter)
-	_, found.onDisk = sm.(pipeline.OnDisk)
+	_, found.takesSnapshots = sm.(contract.Snapshotter)
+	_, found.onDisk = sm.(contract.OnDisk)
 	if closer, ok := sm.(io.Closer); ok {
 		err = own.Call(w.Name, "Close", closer.Close)
 	}
-	if _, ticks := sm.(pipeline.Ticker); ticks {
+	if _, ticks := sm.(contract.Ticker); ticks {
 		return found, fmt.Errorf("workload %s: %T is a Ticker, want a state machine without Tick, since the suite's entries carry no time", w.Name, sm)
 	}
 	return found, err

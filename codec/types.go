@@ -173,17 +173,22 @@ func (k EntryKind) String() string {
 // and witnesses do not store them.
 func (k EntryKind) Commands() bool { return k == EntryNormal || k == EntrySession || k == EntryRestore }
 
-// Entry is a decoded log entry. Data aliases the frame and must not be modified.
+// Entry is a log entry. A state machine gets a copy of Data. Elsewhere Data aliases the frame, and
+// must not be modified.
 type Entry struct {
 	ID   LogID
-	Kind EntryKind
+	Kind EntryKind // always EntryNormal for a state machine
 	// RuleVersion is the version of the rules under which the entry must be applied. Only a state
-	// machine gets it: see Versioned in package engine. Frames don't contain it.
+	// machine gets it: see Versioned in package contract. Frames don't contain it.
 	RuleVersion RuleVersion
-	Data        []byte
-	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Only a
-	// state machine gets it, and only if the cluster keeps the time: see Config.EntryTime in
-	// package engine. Otherwise it is zero. Frames don't contain it.
+	Data        []byte // the proposal
+	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Every
+	// node gets the same value, even after a restart. It never decreases from one entry to the
+	// next. Compare it only with times of other entries: the clocks of callers and readers differ
+	// from the leader's.
+	//
+	// Only a state machine gets it, and only if the cluster keeps the time: see Config.EntryTime in
+	// package engine. Otherwise it is zero, also from Raft.ReadLog. Frames don't contain it.
 	Time time.Time
 }
 

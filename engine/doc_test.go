@@ -4,11 +4,9 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"go/types"
 	"maps"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -89,10 +87,16 @@ func members(s *ast.TypeSpec) map[string]bool {
 // docLink matches the links that package go/doc/comment knows.
 var docLink = regexp.MustCompile(`(?:^|[\s(])\[\*?([A-Za-z]\w*(?:\.\w+){0,2})\]`)
 
-// TestDocLinks: every link in a comment of this package names something that exists.
+// TestDocLinks: every link in a comment of this package or of the contract names something that
+// exists.
 func TestDocLinks(t *testing.T) {
 	t.Parallel()
-	fset, files, own := parseDir(t, ".")
+	checkDocLinks(t, ".")
+	checkDocLinks(t, "../codec/contract")
+}
+
+func checkDocLinks(t *testing.T, dir string) {
+	fset, files, own := parseDir(t, dir)
 	known, imports := map[string]map[string]bool{}, map[string]string{}
 	for _, f := range files {
 		for _, i := range f.Imports {
@@ -129,91 +133,4 @@ func TestDocLinks(t *testing.T) {
 			}
 		}
 	}
-}
-
-// TestTypesInComments: go doc shows no fields of a type that is declared in another package, so
-// comments repeat them.
-func TestTypesInComments(t *testing.T) {
-	t.Parallel()
-	_, files, _ := parseDir(t, ".")
-	checked := 0
-	for _, f := range files {
-		eachType(f, func(spec *ast.TypeSpec, doc string) {
-			source, isAlias := spec.Type.(*ast.SelectorExpr)
-			_, block, shown := strings.Cut(doc, "\n\ttype "+spec.Name.Name+" ")
-			if !shown || !isAlias {
-				return
-			}
-			block, _, _ = strings.Cut(block, "\n\t}")
-			comment, err := parser.ParseFile(token.NewFileSet(), "", "package p\ntype "+spec.Name.Name+" "+block+"\n}", 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var got, want []string
-			eachType(comment, func(s *ast.TypeSpec, _ string) { got = fieldsOf(s) })
-			_, originals, _ := parseDir(t, filepath.Join("..", importedAs(f, source.X.(*ast.Ident).Name)))
-			for _, f := range originals {
-				eachType(f, func(s *ast.TypeSpec, _ string) {
-					if s.Name.Name == source.Sel.Name {
-						want = fieldsOf(s)
-					}
-				})
-			}
-			if checked++; len(want) == 0 || !slices.Equal(got, want) {
-				t.Errorf("the comment of %s has the fields\n%q, want\n%q", spec.Name.Name, got, want)
-			}
-		})
-	}
-	if checked < 10 {
-		t.Errorf("only %d types found", checked)
-	}
-}
-
-// importedAs returns the directory, from the root of the module, of a package that a file imports.
-func importedAs(f *ast.File, name string) string {
-	for _, i := range f.Imports {
-		if path := strings.Trim(i.Path.Value, `"`); filepath.Base(path) == name {
-			return strings.TrimPrefix(path, modulePrefix)
-		}
-	}
-	return name
-}
-
-// localNames spells types of other packages as the comments of package engine do.
-var localNames = strings.NewReplacer("codec.", "", "consensus.", "", "SessionID", "ID")
-
-// eachType calls visit with each type that a file declares, and the text of its comment.
-func eachType(f *ast.File, visit func(s *ast.TypeSpec, doc string)) {
-	for _, d := range f.Decls {
-		if g, ok := d.(*ast.GenDecl); ok {
-			for _, s := range g.Specs {
-				if s, ok := s.(*ast.TypeSpec); ok {
-					visit(s, g.Doc.Text()+s.Doc.Text())
-				}
-			}
-		}
-	}
-}
-
-// fieldsOf returns the fields of a struct, or the methods of an interface, with their types.
-func fieldsOf(s *ast.TypeSpec) (fields []string) {
-	var list *ast.FieldList
-	switch t := s.Type.(type) {
-	case *ast.StructType:
-		list = t.Fields
-	case *ast.InterfaceType:
-		list = t.Methods
-	default:
-		return nil
-	}
-	for _, f := range list.List {
-		of := localNames.Replace(types.ExprString(f.Type))
-		if len(f.Names) == 0 {
-			fields = append(fields, of)
-		}
-		for _, n := range f.Names {
-			fields = append(fields, n.Name+" "+of)
-		}
-	}
-	return fields
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/internal/fault"
 )
 
 // Role is a node's current role.

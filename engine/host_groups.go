@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/internal/calls"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 )
 

@@ -6,10 +6,10 @@ import (
 	"io"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/vfs"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -56,12 +56,6 @@ func (r *Raft) notLeader() error {
 
 // Switches are parts of the protocol that can be turned off while a node runs. The zero value has
 // everything on.
-//
-//	type Switches struct {
-//		NoElections  bool // campaign only on request, not after a timeout
-//		NoHeartbeats bool // as leader, send heartbeats only on request
-//		NoPreVote    bool // campaign without a pre-vote
-//	}
 type Switches = consensus.Switches
 
 // SetSwitches replaces the current switches, which [Metrics] shows. A node whose elections are

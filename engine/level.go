@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Level is a protocol level: a set of messages and log formats. docs/compatibility.md says what
@@ -22,13 +22,9 @@ import (
 // can't decode such a membership, so it rejects the data instead of misreading it.
 type Level = codec.Level
 
-// LevelError says that a node has a lower protocol level than its cluster. A leader returns it from
-// calls that wait for such a member, and [Open] if [Config].ProtocolLevel is too low. Upgrade that
-// node, or remove the setting. Calls that set [Node].Data return it too, unless every member is
-// known to support that.
-//
-// Its fields are the Node, its Level, which is 0 if unknown, and the Required level.
-type LevelError = replica.LevelError
+// LevelError says that a node has a lower protocol level than its cluster. [contract.LevelError]
+// has the details.
+type LevelError = contract.LevelError
 
 // Levels are the protocol levels of a node and of its cluster.
 type Levels struct {

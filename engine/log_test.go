@@ -4,9 +4,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/engine/storagetest"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // TestLogsConform: the engine's own logs pass the tests for a user's log.
@@ -21,7 +21,7 @@ func TestLogsConform(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return storagetest.LogPlace{Open: func() (pipeline.Log, error) {
+			return storagetest.LogPlace{Open: func() (contract.Log, error) {
 				// The log is configured as that of a lone node, but the tests use several groups.
 				cfg := c.storage(loneRules(nil))
 				cfg.OnlyGroup = 0
@@ -35,7 +35,7 @@ func TestLogsConform(t *testing.T) {
 	})
 	t.Run("memory", func(t *testing.T) {
 		storagetest.Log(t, storagetest.LogConfig{Forgets: true, Removes: true, New: func(testing.TB) storagetest.LogPlace {
-			return storagetest.LogPlace{Open: func() (pipeline.Log, error) { return MemoryLog(), nil }}
+			return storagetest.LogPlace{Open: func() (contract.Log, error) { return MemoryLog(), nil }}
 		}})
 	})
 }

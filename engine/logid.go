@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/internal/fault"
 )
 
 // These are functions, and not methods such as MarshalBinary, because encoding/gob would use such

@@ -27,7 +27,7 @@ type part struct {
 }
 
 // These list every optional method that the engine looks for. A test compares them with the table
-// in types.go.
+// in package contract.
 var (
 	logPart = part{is: reflect.TypeFor[Log](), component: ComponentLog, adapted: walLogs, features: []feature{
 		featureOf[optional.GroupLister]("groups that are not open are unknown, and a removal is not finished at the next start"),

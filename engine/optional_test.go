@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
+	"go/types"
 	"log/slog"
 	"os"
 	"reflect"
@@ -22,7 +23,7 @@ var parts = []part{logPart, groupLogPart, transportPart}
 
 func TestDocListsOptionalMethods(t *testing.T) {
 	docs := map[string]string{}
-	_, files, _ := parseDir(t, ".")
+	_, files, _ := parseDir(t, "../codec/contract")
 	for _, f := range files {
 		eachType(f, func(spec *ast.TypeSpec, doc string) { docs[spec.Name.Name] = doc })
 	}
@@ -58,7 +59,7 @@ func TestOptionalMethodsAreListed(t *testing.T) {
 					continue
 				}
 				if literal, ok := assertion.Type.(*ast.InterfaceType); ok {
-					t.Errorf("%s asserts %v: name the interface in package optional", dir, fieldsOf(&ast.TypeSpec{Type: literal}))
+					t.Errorf("%s asserts %v: name the interface in package optional", dir, types.ExprString(literal))
 				}
 			}
 		}
@@ -261,3 +262,16 @@ func TestWithoutALogger(t *testing.T) {
 type failsToApply struct{}
 
 func (failsToApply) Apply([]Entry, []Result) error { return errors.New("broken") }
+
+// eachType calls visit with each type that a file declares, and the text of its comment.
+func eachType(f *ast.File, visit func(s *ast.TypeSpec, doc string)) {
+	for _, d := range f.Decls {
+		if g, ok := d.(*ast.GenDecl); ok {
+			for _, s := range g.Specs {
+				if s, ok := s.(*ast.TypeSpec); ok {
+					visit(s, g.Doc.Text()+s.Doc.Text())
+				}
+			}
+		}
+	}
+}

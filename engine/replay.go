@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/offline"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 )
 

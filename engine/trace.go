@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
-	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -74,8 +74,8 @@ type TracedCall struct {
 }
 
 // TraceParent identifies a span as W3C Trace Context does: 16 bytes for the ID of the trace, 8 for
-// that of the span, and one for the flags.
-type TraceParent = replica.TraceParent
+// that of the span, and one for the flags. [contract.TraceParent] has the details.
+type TraceParent = contract.TraceParent
 
 // CallTrace has the callbacks that trace one call, for [Observer].Trace. Each may be nil. They must
 // not block.
@@ -217,17 +217,11 @@ func bothTraces(one, other tracer) tracer {
 // Types for [Config].Stages.
 type (
 	// Stage is a part of a write's latency. Its String method returns a name for metrics. See
-	// [pipeline.Stage].
-	Stage = pipeline.Stage
-	// StageTime is the time that one write spent in one stage.
-	//
-	//	type StageTime struct {
-	//		Stage    Stage
-	//		Duration time.Duration
-	//		Peer     NodeID // for StageNetwork, else 0
-	//		End      time.Time
-	//	}
-	StageTime = pipeline.StageTime
+	// [contract.Stage].
+	Stage = contract.Stage
+	// StageTime is the time that one write spent in one stage. [contract.StageTime] has the
+	// details.
+	StageTime = contract.StageTime
 )
 
 // The stages of a write on the leader:
@@ -243,27 +237,27 @@ type (
 const (
 	// StageIntake begins with the call, before it waits for space in the queue, and ends when the
 	// write's batch is assigned its log IDs.
-	StageIntake = pipeline.StageIntake
+	StageIntake = contract.StageIntake
 	// StageWALWrite begins where StageIntake ends, and ends when this node's log has written the
 	// batch, before the sync. It includes the wait for the sync in progress. A [Log] that doesn't
 	// measure ([codec.LogWrite].Timed), such as [MemoryLog], reports neither it nor StageWALSync.
-	StageWALWrite = pipeline.StageWALWrite
+	StageWALWrite = contract.StageWALWrite
 	// StageWALSync begins where StageWALWrite ends, and ends when the batch is durable.
-	StageWALSync = pipeline.StageWALSync
+	StageWALSync = contract.StageWALSync
 	// StageNetwork begins when the batch is sent to one peer, and ends when the peer has confirmed
 	// that it is durable there. It is reported for each peer to which the batch was sent before it
 	// was committed, unless the connection broke.
-	StageNetwork = pipeline.StageNetwork
+	StageNetwork = contract.StageNetwork
 	// StageQuorum begins where StageIntake ends, and ends when the write is committed.
-	StageQuorum = pipeline.StageQuorum
+	StageQuorum = contract.StageQuorum
 	// StageApply begins where StageQuorum ends, and ends when the call of the state machine's Apply
 	// that includes the write has returned.
-	StageApply = pipeline.StageApply
+	StageApply = contract.StageApply
 	// StageAnswer begins where StageApply ends, and ends when the caller's goroutine resumes or its
 	// callback is called.
-	StageAnswer = pipeline.StageAnswer
+	StageAnswer = contract.StageAnswer
 	// StageEnd is one more than the last stage.
-	StageEnd = pipeline.StageEnd
+	StageEnd = contract.StageEnd
 )
 
 const stageIntervalDefault = 500 * time.Microsecond

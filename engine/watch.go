@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/watch"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 )
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/session"
 )
@@ -26,7 +27,7 @@ type journal struct {
 	gate    chan struct{} // if set, each Apply waits for a token
 }
 
-func (j *journal) Apply(entries []Entry, results []Result) error {
+func (j *journal) Apply(entries []codec.Entry, results []contract.Result) error {
 	if j.gate != nil {
 		<-j.gate
 	}
@@ -47,7 +48,7 @@ func (j *journal) Apply(entries []Entry, results []Result) error {
 	return nil
 }
 
-func newTestApplier(t testing.TB, sm StateMachine, events ApplierEvents) *Applier {
+func newTestApplier(t testing.TB, sm contract.StateMachine, events ApplierEvents) *Applier {
 	t.Helper()
 	a, err := NewApplier(sm, ApplierStart{}, events)
 	if err != nil {
@@ -64,7 +65,7 @@ func frameWith(t *testing.T, first codec.Index, entries ...string) (codec.Frame,
 	var mu sync.Mutex
 	var got []string
 	for _, e := range entries {
-		if err := in.ProposeAsync([]byte(e), func(r Result, err error) {
+		if err := in.ProposeAsync([]byte(e), func(r contract.Result, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			got = append(got, fmt.Sprintf("%d:%s:%v", r.LogID.Index, r.Data, err))
@@ -132,7 +133,7 @@ func TestStateMachineFailureStopsEverythingBehindIt(t *testing.T) {
 			a.Push(f2, b2)
 			close(c.sm.gate)
 			err := <-failed
-			var smErr *StateMachineError
+			var smErr *contract.StateMachineError
 			if !errors.As(err, &smErr) || !strings.HasPrefix(err.Error(), c.want) {
 				t.Fatalf("got %v, want %q", err, c.want)
 			}

@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 func submit(t *testing.T, in *Intake, p Proposal) {
 	t.Helper()
-	if err := in.SubmitAsync(&p, func(Result, error) {}); err != nil {
+	if err := in.SubmitAsync(&p, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -20,7 +21,7 @@ func submit(t *testing.T, in *Intake, p Proposal) {
 func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 3})
 	lead := codec.LeaderID{Term: 7, Node: 2}
-	if err := in.ProposeAsync([]byte("a"), func(Result, error) {}); err != nil {
+	if err := in.ProposeAsync([]byte("a"), func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	submit(t, in, Proposal{Data: []byte("b")})
@@ -45,7 +46,7 @@ func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 			data += string(e.Data)
 		}
 		first = f.Meta().Last() + 1
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 	if got != want || data != "abcdefgggg" {
 		t.Fatalf("batches %s with %s, want %s", got, data, want)
@@ -74,7 +75,7 @@ func TestNoticesNameTheirEntries(t *testing.T) {
 		if _, again := b.TakeNotices(); again {
 			t.Fatal("the notices can be taken twice")
 		}
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 		notices.Committed(codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: codec.Index(10 * (n + 1))})
 	}
 	if fmt.Sprint(got) != "[0=T1-N1-10 2=T1-N1-12 4=T1-N1-21]" {
@@ -85,19 +86,19 @@ func TestNoticesNameTheirEntries(t *testing.T) {
 	if _, any := b.TakeNotices(); any {
 		t.Fatal("a reused batch still has the notices from before")
 	}
-	b.Fail(ErrStopped)
+	b.Fail(contract.ErrStopped)
 }
 
 func TestBusyErrorSaysWhatIsFull(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{BytesMax: 100})
 	submit(t, in, Proposal{Data: make([]byte, 50)})
-	err := in.SubmitAsync(&Proposal{Data: make([]byte, 50)}, func(Result, error) {})
-	var busy *BusyError
-	if !errors.Is(err, ErrBusy) || !errors.As(err, &busy) || *busy != (BusyError{"intake", 50 + EntryOverhead, 100}) ||
+	err := in.SubmitAsync(&Proposal{Data: make([]byte, 50)}, func(contract.Result, error) {})
+	var busy *contract.BusyError
+	if !errors.Is(err, contract.ErrBusy) || !errors.As(err, &busy) || *busy != (contract.BusyError{What: "intake", Bytes: 50 + EntryOverhead, Limit: 100}) ||
 		err.Error() != fmt.Sprintf("intake holds %d of 100 bytes: busy", 50+EntryOverhead) {
 		t.Fatalf("got %v", err)
 	}
-	in.Take(nil)[0].Fail(ErrStopped)
+	in.Take(nil)[0].Fail(contract.ErrStopped)
 }
 
 // TestAttrsAllocateNothing: Submit allocates no more per entry than Propose.
@@ -107,7 +108,7 @@ func TestAttrsAllocateNothing(t *testing.T) {
 	}
 	in := newTestIntake(t, IntakeConfig{})
 	p := Proposal{Data: make([]byte, 100), Kind: codec.EntrySession, IfLeader: codec.LeaderID{Term: 1, Node: 1}}
-	fn := func(Result, error) {}
+	fn := func(contract.Result, error) {}
 	var batches []*Batch
 	round := func() {
 		for range 500 {
@@ -117,7 +118,7 @@ func TestAttrsAllocateNothing(t *testing.T) {
 		}
 		batches = in.Take(batches[:0])
 		for _, b := range batches {
-			b.Fail(ErrStopped)
+			b.Fail(contract.ErrStopped)
 		}
 	}
 	round()

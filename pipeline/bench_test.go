@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // BenchmarkBatch measures the intake and the sealing of a frame, per entry of 128 bytes.
@@ -13,8 +14,8 @@ func BenchmarkBatch(b *testing.B) {
 	for _, entries := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("entries=%d", entries), func(b *testing.B) {
 			in := newTestIntake(b, IntakeConfig{})
-			data, results := make([]byte, 128), make([]Result, entries)
-			fn := func(Result, error) {}
+			data, results := make([]byte, 128), make([]contract.Result, entries)
+			fn := func(contract.Result, error) {}
 			first := codec.Index(1)
 			var batches []*Batch
 			b.ReportAllocs()
@@ -39,7 +40,7 @@ func BenchmarkBatch(b *testing.B) {
 // counting is a state machine that only counts entries.
 type counting struct{ entries int }
 
-func (c *counting) Apply(entries []Entry, _ []Result) error {
+func (c *counting) Apply(entries []codec.Entry, _ []contract.Result) error {
 	c.entries += len(entries)
 	return nil
 }
@@ -77,7 +78,7 @@ func BenchmarkApply(b *testing.B) {
 
 // count is a transport that counts packets.
 type count struct {
-	Transport
+	contract.Transport
 	packets int
 }
 

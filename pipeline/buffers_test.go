@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 func TestLaterBatchesLeaveFramesIntact(t *testing.T) {
@@ -52,7 +53,7 @@ func TestEncodedOutlastsSeal(t *testing.T) {
 		if i%10 == 0 {
 			size = 50_000 // so that the next batches leave their buffers mostly empty
 		}
-		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		b := in.Take(nil)[0]
@@ -61,7 +62,7 @@ func TestEncodedOutlastsSeal(t *testing.T) {
 		if _, err := b.Seal(1, codec.LeaderID{}, 1, codec.CompressionNone); err != nil {
 			t.Fatal(err)
 		}
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 	if !slices.EqualFunc(kept, copies, bytes.Equal) {
 		t.Error("the bytes that Encoded returned have changed")

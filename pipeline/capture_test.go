@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/session"
 )
 
@@ -22,7 +23,7 @@ type keptJournal struct {
 	leaves      bool // Restore reads nothing
 }
 
-func (k *keptJournal) Snapshot() (SnapshotSource, error) {
+func (k *keptJournal) Snapshot() (contract.SnapshotSource, error) {
 	if k.panics == "Snapshot" {
 		panic("in Snapshot")
 	}
@@ -61,7 +62,7 @@ type disk struct {
 	syncErr error
 }
 
-func (d *disk) Apply(entries []Entry, results []Result) error {
+func (d *disk) Apply(entries []codec.Entry, results []contract.Result) error {
 	d.given = entries[len(entries)-1].ID
 	return d.keptJournal.Apply(entries, results)
 }
@@ -104,7 +105,7 @@ func pushSession(t *testing.T, a *Applier, first codec.Index, entries ...session
 	encoded := make([][]byte, len(entries))
 	for i := range entries {
 		if entries[i].Op == session.OpRegister {
-			entries[i].Session = session.ID(first) + session.ID(i)
+			entries[i].Session = contract.SessionID(first) + contract.SessionID(i)
 		}
 		encoded[i] = session.AppendEntry(nil, &entries[i])
 	}
@@ -117,7 +118,7 @@ func register(capacity uint64) session.Entry {
 	return session.Entry{Op: session.OpRegister, Capacity: capacity, BytesMax: 1000}
 }
 
-func commandEntry(id session.ID, serial, answered uint64, data string) session.Entry {
+func commandEntry(id contract.SessionID, serial, answered uint64, data string) session.Entry {
 	return session.Entry{Op: session.OpCommand, Session: id, Serial: serial, Answered: answered, Data: []byte(data)}
 }
 
@@ -252,7 +253,7 @@ func TestCaptureIsExact(t *testing.T) {
 
 func TestWhatCannotBeCaptured(t *testing.T) {
 	for name, c := range map[string]struct {
-		sm    StateMachine
+		sm    contract.StateMachine
 		want  string
 		fatal bool
 	}{
@@ -294,7 +295,7 @@ func TestFailedRestoreStopsTheNode(t *testing.T) {
 	damaged := errors.New("damaged at its end")
 	base := codec.LogBase{ID: at(7)}
 	for name, c := range map[string]struct {
-		sm       StateMachine
+		sm       contract.StateMachine
 		base     codec.LogBase
 		sessions []byte
 		open     func() (io.ReadCloser, error)

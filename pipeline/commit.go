@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/blocks"
 )
 
@@ -11,7 +12,7 @@ import (
 // the log has synced the writes it depends on. The held packets correspond to msgsAfterAppend in
 // etcd/raft.
 type CommitStage struct {
-	log       GroupLog
+	log       contract.GroupLog
 	submitted uint64 // Seq of the newest write
 	flushed   uint64 // Seq up to which everything is durable. Invariant: flushed <= submitted
 	held      []heldPacket
@@ -32,7 +33,7 @@ type heldPacket struct {
 }
 
 // NewCommitStage returns a stage that writes to log.
-func NewCommitStage(log GroupLog) *CommitStage { return &CommitStage{log: log} }
+func NewCommitStage(log contract.GroupLog) *CommitStage { return &CommitStage{log: log} }
 
 // Submit queues a write.
 func (s *CommitStage) Submit(w *codec.LogWrite) {

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // hoarder keeps the data of its entries without a copy.
 type hoarder struct{ datas [][]byte }
 
-func (h *hoarder) Apply(entries []Entry, _ []Result) error {
+func (h *hoarder) Apply(entries []codec.Entry, _ []contract.Result) error {
 	for _, e := range entries {
 		h.datas = append(h.datas, e.Data)
 	}
@@ -27,7 +28,7 @@ func TestOwnFramesAreNotUnpacked(t *testing.T) {
 	}
 	const size = 4096
 	for i, c := range []codec.Compression{codec.CompressionS2, codec.CompressionZstd, codec.CompressionNone} {
-		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		b := in.Take(nil)[0]
@@ -65,7 +66,7 @@ func TestUnpackedCopiesAreBounded(t *testing.T) {
 		var ends []func()
 		kept := 0
 		for i := range codec.Index(backlog) {
-			if err := in.ProposeAsync(data, func(Result, error) {}); err != nil {
+			if err := in.ProposeAsync(data, func(contract.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 			b := in.Take(nil)[0]
@@ -76,7 +77,7 @@ func TestUnpackedCopiesAreBounded(t *testing.T) {
 			a.Expect(b)
 			kept += len(b.own.unpacked.Bytes())
 			if outcome == "lost" {
-				ends = append(ends, func() { a.Lose(b, firstID(f), ErrStopped) })
+				ends = append(ends, func() { a.Lose(b, firstID(f), contract.ErrStopped) })
 			} else {
 				ends = append(ends, func() { a.Push(f, b) })
 			}

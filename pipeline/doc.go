@@ -1,5 +1,4 @@
-// Package pipeline is not for programs, apart from the interfaces that they implement and the types
-// and errors that those use, which package engine has under the same names. It implements the
+// Package pipeline is a part of the engine and not for programs. It implements the
 // stages that a proposal passes through in a node, and the hand-offs between them.
 //
 //	callers                the group's loop (package engine)               applier's goroutine
@@ -28,13 +27,13 @@
 //     them.
 //   - A call that is withdrawn or refused before its admission is never appended.
 //   - Every accepted proposal is answered exactly once: with a result, with an error that
-//     guarantees it had no effect, or with an [UnknownError].
+//     guarantees it had no effect, or with an [contract.UnknownError].
 //   - A command of a client session is applied once, however often it appears in the log; see
 //     package session. The session table is part of the state: snapshots contain it.
 //   - [Applier.Capture] captures the state as of exactly one entry, with its membership and
 //     sessions.
 //   - Every queue is bounded in bytes. A full proposal queue blocks the caller until its context
-//     ends, or returns [ErrBusy].
+//     ends, or returns [contract.ErrBusy].
 //
 // # Hand-offs
 //
@@ -73,7 +72,7 @@
 //
 // # Reading order
 //
-//   - interfaces.go and errors.go: the interfaces that programs implement, and the errors
+//   - collector.go and errors.go: an interface for the engine, and errors
 //   - call.go, batch.go, buffers.go and filling.go: proposals and batches
 //   - intake.go: the proposal queue; enter.go: how calls enter it; queue.go: its wait lists;
 //     admit.go: how calls are admitted; memory.go: its memory limit; forward.go: forwarded batches

@@ -9,16 +9,17 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // entrance is a call that proposes data. It passes its outcome to done.
-type entrance func(ctx context.Context, in *Intake, data []byte, done func(Result, error))
+type entrance func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error))
 
 func submitsAsync(p Proposal) entrance {
-	return func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
+	return func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
 		p.Data = data
 		if err := in.SubmitAsyncContext(ctx, &p, done); err != nil {
-			done(Result{}, err)
+			done(contract.Result{}, err)
 		}
 	}
 }
@@ -27,16 +28,16 @@ func submitsAsync(p Proposal) entrance {
 // large entry. propose returns once the call has returned or is blocked.
 func eachEntrance(t *testing.T, test func(t *testing.T, data []byte, propose func(*Intake) <-chan error)) {
 	for name, enter := range map[string]entrance{
-		"Propose": func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
+		"Propose": func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
 			done(in.Propose(ctx, data))
 		},
-		"ProposeBatch": func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
+		"ProposeBatch": func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
 			_, err := in.ProposeBatch(ctx, [][]byte{data[:1], data[1:]})
-			done(Result{}, err)
+			done(contract.Result{}, err)
 		},
-		"ProposeAsync": func(_ context.Context, in *Intake, data []byte, done func(Result, error)) {
+		"ProposeAsync": func(_ context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
 			if err := in.ProposeAsync(data, done); err != nil {
-				done(Result{}, err)
+				done(contract.Result{}, err)
 			}
 		},
 		"SubmitAsyncContext": submitsAsync(Proposal{}),
@@ -50,7 +51,7 @@ func eachEntrance(t *testing.T, test func(t *testing.T, data []byte, propose fun
 					data := bytes.Repeat([]byte("x"), size)
 					test(t, data, func(in *Intake) <-chan error {
 						outcome := make(chan error, 2) // with room for a wrong second answer
-						go enter(t.Context(), in, data, func(_ Result, err error) { outcome <- err })
+						go enter(t.Context(), in, data, func(_ contract.Result, err error) { outcome <- err })
 						synctest.Wait()
 						return outcome
 					})
@@ -106,12 +107,12 @@ func TestEndAnswersEveryCallOnce(t *testing.T) {
 				in.copies <- struct{}{}
 			}
 			outcome := propose(in)
-			for _, b := range in.End(ErrStopped) {
-				b.Fail(ErrStopped)
+			for _, b := range in.End(contract.ErrStopped) {
+				b.Fail(contract.ErrStopped)
 			}
 			<-in.copies
-			wantOneAnswer(t, outcome, ErrStopped)
-			wantOneAnswer(t, propose(in), ErrStopped)
+			wantOneAnswer(t, outcome, contract.ErrStopped)
+			wantOneAnswer(t, propose(in), contract.ErrStopped)
 			if in.Bytes() != 0 {
 				t.Errorf("with room for %d bytes, %d are left", room, in.Bytes())
 			}
@@ -125,8 +126,8 @@ func TestCloseKeepsQueuedCalls(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
 		outcome := propose(in)
-		in.Close(ErrStopped)
-		wantOneAnswer(t, propose(in), ErrStopped)
+		in.Close(contract.ErrStopped)
+		wantOneAnswer(t, propose(in), contract.ErrStopped)
 		in.Allow(Allowance{Room: 1 << 20})
 		answerAll(t, in.Take(nil))
 		wantOneAnswer(t, outcome, nil)
@@ -178,10 +179,10 @@ func TestContextEndsAfterAWaitAndAdmission(t *testing.T) {
 		in.Allow(Allowance{})
 		ctx, cancel := context.WithCancel(t.Context())
 		blocking, async := joinQueue(ctx, in, "a", 1), make(chan error, 2)
-		submitsAsync(Proposal{})(ctx, in, []byte("b"), func(_ Result, err error) { async <- err })
+		submitsAsync(Proposal{})(ctx, in, []byte("b"), func(_ contract.Result, err error) { async <- err })
 		in.Allow(Allowance{Room: 1 << 20})
 		cancel()
-		if err := <-blocking; !errors.As(err, new(*UnknownError)) {
+		if err := <-blocking; !errors.As(err, new(*contract.UnknownError)) {
 			t.Errorf("the blocking call returned %v, want an UnknownError", err)
 		}
 		synctest.Wait()

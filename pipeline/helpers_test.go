@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 var compressions = []codec.Compression{codec.CompressionS2, codec.CompressionZstd}
@@ -28,7 +29,7 @@ func takeLarge(t *testing.T, seed byte, n int) (*Intake, []*Batch) {
 		if i/2%4 == 3 {
 			_, _ = random.Read(data) // never fails
 		}
-		if err := in.ProposeAsync(data, func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync(data, func(contract.Result, error) {}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -45,7 +46,7 @@ func sealAsAlone(t *testing.T, batches []*Batch, c codec.Compression) {
 		if err != nil || !bytes.Equal(got.Bytes(), want.Bytes()) {
 			t.Errorf("%v: frame %d differs from the one that is sealed alone; error %v", c, i, err)
 		}
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 }
 

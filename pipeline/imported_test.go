@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // restoreHook is a state machine that calls a function in Restore.
 type restoreHook struct {
-	Snapshotter
+	contract.Snapshotter
 	call func()
 }
 

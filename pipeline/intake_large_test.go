@@ -4,6 +4,8 @@ import (
 	"errors"
 	"runtime"
 	"testing"
+
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestLargeEntriesAreCopiedApart: while a large entry is copied, other entries can be taken, and
@@ -24,14 +26,14 @@ func TestLargeEntriesAreCopiedApart(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	large := func() {
-		ended <- in.ProposeAsync(make([]byte, 100_000), func(Result, error) {})
+		ended <- in.ProposeAsync(make([]byte, 100_000), func(contract.Result, error) {})
 	}
 	go large()
 	for in.Bytes() == 0 {
 		runtime.Gosched()
 	}
 	small := in.Bytes()
-	if err := in.ProposeAsync([]byte("small"), func(Result, error) {}); err != nil {
+	if err := in.ProposeAsync([]byte("small"), func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	if got := in.Take(nil); len(got) != 1 || got[0].Entries() != 1 || got[0].Bytes() > 1000 || in.Bytes() != small {
@@ -53,9 +55,9 @@ func TestLargeEntriesAreCopiedApart(t *testing.T) {
 	for in.Bytes() == 0 {
 		runtime.Gosched()
 	}
-	in.Close(ErrStopped)
+	in.Close(contract.ErrStopped)
 	release()
-	if err := <-ended; !errors.Is(err, ErrStopped) || in.Bytes() != 0 || len(in.Take(nil)) != 0 {
+	if err := <-ended; !errors.Is(err, contract.ErrStopped) || in.Bytes() != 0 || len(in.Take(nil)) != 0 {
 		t.Fatalf("an entry copied while the intake closed: %v, %d bytes waiting", err, in.Bytes())
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/share"
 )
 
@@ -51,9 +52,9 @@ func echo(t testing.TB, b *Batch, first codec.Index) codec.Index {
 	if err != nil {
 		t.Error(err)
 	}
-	results := make([]Result, len(entries))
+	results := make([]contract.Result, len(entries))
 	for i, e := range entries {
-		results[i] = Result{LogID: e.ID, Data: bytes.Clone(e.Data)}
+		results[i] = contract.Result{LogID: e.ID, Data: bytes.Clone(e.Data)}
 	}
 	b.Answer(results)
 	return first + codec.Index(len(entries))
@@ -105,8 +106,8 @@ func TestBatchIsAnsweredInOrderAcrossFrames(t *testing.T) {
 func TestProposeCopiesItsData(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	data := []byte("before")
-	got := make(chan Result, 1)
-	if err := in.ProposeAsync(data, func(r Result, _ error) { got <- r }); err != nil {
+	got := make(chan contract.Result, 1)
+	if err := in.ProposeAsync(data, func(r contract.Result, _ error) { got <- r }); err != nil {
 		t.Fatal(err)
 	}
 	copy(data, "after!")
@@ -118,7 +119,7 @@ func TestProposeCopiesItsData(t *testing.T) {
 
 func TestBatchesCloseAtTheirLimits(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameBytesMax: 200, FrameEntriesMax: 4})
-	ignore := func(Result, error) {}
+	ignore := func(contract.Result, error) {}
 	for range 9 {
 		if err := in.ProposeAsync(make([]byte, 10), ignore); err != nil {
 			t.Fatal(err)
@@ -131,7 +132,7 @@ func TestBatchesCloseAtTheirLimits(t *testing.T) {
 	var sizes []int
 	for _, b := range batches {
 		sizes = append(sizes, b.Entries())
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 	if fmt.Sprint(sizes) != "[4 4 1 1]" {
 		t.Fatalf("batches of %v entries, want 4, 4, 1 and the large one alone", sizes)
@@ -141,10 +142,10 @@ func TestBatchesCloseAtTheirLimits(t *testing.T) {
 func TestFullIntakeBlocksOrIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 100})
-		if err := in.ProposeAsync(make([]byte, 90), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync(make([]byte, 90), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
-		if err := in.ProposeAsync(make([]byte, 20), func(Result, error) {}); !errors.Is(err, ErrBusy) {
+		if err := in.ProposeAsync(make([]byte, 20), func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
 			t.Fatalf("a full intake answered %v, want ErrBusy", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -164,7 +165,7 @@ func TestFullIntakeBlocksOrIsBusy(t *testing.T) {
 			admitted <- err
 		}()
 		synctest.Wait()
-		in.Take(nil)[0].Fail(ErrStopped)
+		in.Take(nil)[0].Fail(contract.ErrStopped)
 		synctest.Wait()
 		echo(t, in.Take(nil)[0], 1)
 		if err := <-admitted; err != nil {
@@ -181,7 +182,7 @@ func TestIntakesShareALimit(t *testing.T) {
 	flood, other := newTestIntake(t, IntakeConfig{FrameBytesMax: 10_000, Part: shared.Part()}), newTestIntake(t, IntakeConfig{Part: shared.Part()})
 	fill := func(in *Intake) {
 		for err := error(nil); err == nil; {
-			if err = in.ProposeAsync(make([]byte, 1000), func(Result, error) {}); err != nil && !errors.Is(err, ErrBusy) {
+			if err = in.ProposeAsync(make([]byte, 1000), func(contract.Result, error) {}); err != nil && !errors.Is(err, contract.ErrBusy) {
 				t.Fatal(err)
 			}
 		}
@@ -201,7 +202,7 @@ func TestIntakesShareALimit(t *testing.T) {
 	taken := 0
 	for _, b := range batches {
 		taken += b.Entries() * entry
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 	if !left || taken > 100*entry || taken < 80*entry || flood.Bytes() != before-taken {
 		t.Errorf("of %d bytes, TakeSome took %d, and %d are left (%v)", before, taken, flood.Bytes(), left)
@@ -211,7 +212,7 @@ func TestIntakesShareALimit(t *testing.T) {
 	}
 	for _, in := range []*Intake{flood, other} {
 		for _, b := range in.Take(batches) {
-			b.Fail(ErrStopped)
+			b.Fail(contract.ErrStopped)
 		}
 		batches = nil
 	}
@@ -241,13 +242,13 @@ func TestContextEndsAfterTheProposalEntered(t *testing.T) {
 func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{ProposalBytesMax: 10, BytesMax: 25})
 	_, err := in.Propose(t.Context(), make([]byte, 11))
-	if !errors.Is(err, ErrTooLarge) || err.Error() != "proposal of 11 bytes, limit 10: too large" {
+	if !errors.Is(err, codec.ErrTooLarge) || err.Error() != "proposal of 11 bytes, limit 10: too large" {
 		t.Fatalf("got %v", err)
 	}
-	if err := in.ProposeAsync(make([]byte, 11), func(Result, error) {}); !errors.Is(err, ErrTooLarge) {
+	if err := in.ProposeAsync(make([]byte, 11), func(contract.Result, error) {}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
-	if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 9), make([]byte, 9), make([]byte, 9)}); !errors.Is(err, ErrTooLarge) {
+	if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 9), make([]byte, 9), make([]byte, 9)}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 	if err := in.ProposeAsync(nil, nil); err == nil {
@@ -261,7 +262,7 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 func TestClosedIntakeRefusesAndWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 10})
-		if err := in.ProposeAsync(make([]byte, 10), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync(make([]byte, 10), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		got := make(chan error, 1)
@@ -270,12 +271,12 @@ func TestClosedIntakeRefusesAndWakesWhoWaits(t *testing.T) {
 			got <- err
 		}()
 		synctest.Wait()
-		in.Close(ErrStopped)
+		in.Close(contract.ErrStopped)
 		in.Close(errors.New("the second Close has no effect"))
-		if err := <-got; !errors.Is(err, ErrStopped) {
+		if err := <-got; !errors.Is(err, contract.ErrStopped) {
 			t.Fatalf("got %v", err)
 		}
-		if _, err := in.Propose(t.Context(), nil); err != ErrStopped {
+		if _, err := in.Propose(t.Context(), nil); err != contract.ErrStopped {
 			t.Fatalf("got %v", err)
 		}
 		if b := in.Take(nil); len(b) != 1 {
@@ -289,7 +290,7 @@ func TestHalfAnsweredBatchIsUnknown(t *testing.T) {
 	refused := errors.New("refused")
 	for _, fate := range []func(a, b *Batch){
 		func(a, b *Batch) { echo(t, a, 1); b.Fail(refused) },
-		func(a, b *Batch) { a.Fail(refused); b.Fail(&UnknownError{Cause: refused}) },
+		func(a, b *Batch) { a.Fail(refused); b.Fail(&contract.UnknownError{Cause: refused}) },
 		func(a, b *Batch) { a.Fail(refused); echo(t, b, 1) },
 	} {
 		got := make(chan error)
@@ -310,9 +311,9 @@ func TestLostCallersLearnWhereTheirOwnEntriesStood(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	var got []codec.LogID
 	for range 3 {
-		if err := in.ProposeAsync(nil, func(_ Result, err error) {
-			var unknown *UnknownError
-			if errors.As(err, &unknown) && errors.Is(err, ErrStopped) {
+		if err := in.ProposeAsync(nil, func(_ contract.Result, err error) {
+			var unknown *contract.UnknownError
+			if errors.As(err, &unknown) && errors.Is(err, contract.ErrStopped) {
 				got = append(got, unknown.LogID)
 			}
 		}); err != nil {
@@ -320,7 +321,7 @@ func TestLostCallersLearnWhereTheirOwnEntriesStood(t *testing.T) {
 		}
 	}
 	leader := codec.LeaderID{Term: 2, Node: 1}
-	in.Take(nil)[0].Lose(codec.LogID{Leader: leader, Index: 10}, ErrStopped)
+	in.Take(nil)[0].Lose(codec.LogID{Leader: leader, Index: 10}, contract.ErrStopped)
 	if fmt.Sprint(got) != "[T2-N1-10 T2-N1-11 T2-N1-12]" {
 		t.Fatalf("the callers were told %v", got)
 	}
@@ -343,8 +344,8 @@ func TestNoAllocationPerEntry(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	data := make([]byte, 128)
 	answered := 0
-	fn := func(Result, error) { answered++ }
-	results := make([]Result, entries)
+	fn := func(contract.Result, error) { answered++ }
+	results := make([]contract.Result, entries)
 	var batches []*Batch
 	round := func() {
 		for range entries {
@@ -372,8 +373,8 @@ func TestNoAllocationPerEntry(t *testing.T) {
 func BenchmarkProposeAsync(b *testing.B) {
 	in := newTestIntake(b, IntakeConfig{})
 	data := make([]byte, 128)
-	fn := func(Result, error) {}
-	results := make([]Result, 256)
+	fn := func(contract.Result, error) {}
+	results := make([]contract.Result, 256)
 	var batches []*Batch
 	b.ReportAllocs()
 	for n := 0; b.Loop(); n++ {
@@ -396,7 +397,7 @@ func TestContextThatHadEndedProposesNothing(t *testing.T) {
 	_, many := in.ProposeBatch(ctx, [][]byte{[]byte("x"), []byte("y")})
 	_, attrs := in.Submit(ctx, &Proposal{Data: []byte("x")})
 	for _, err := range []error{one, many, attrs} {
-		var because *ContextError
+		var because *contract.ContextError
 		if !errors.As(err, &because) || because.Cause != ended || because.Err != context.Canceled {
 			t.Errorf("got %v, want a ContextError", err)
 		}
@@ -413,7 +414,7 @@ func TestAnswerAtTheEndOfItsContextCounts(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var in *Intake
 		in = newTestIntake(t, IntakeConfig{Wake: func() {
-			in.Take(nil)[0].Answer([]Result{{Data: []byte("x")}})
+			in.Take(nil)[0].Answer([]contract.Result{{Data: []byte("x")}})
 			cancel()
 		}})
 		if r, err := in.Propose(ctx, nil); err != nil || string(r.Data) != "x" {
@@ -428,7 +429,7 @@ func TestReadyWaitsForAsMuchAsIsAwaited(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	propose := func() (called bool) {
 		t.Helper()
-		if err := in.ProposeAsync([]byte("x"), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync([]byte("x"), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		select {
@@ -462,14 +463,14 @@ func TestCallsCountsAdmittedAndQueuedCalls(t *testing.T) {
 		if calls == 6 {
 			in.Allow(Allowance{}) // the rest wait in the queue
 		}
-		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(Result, error) {}); err != nil {
+		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		if got := in.Calls(); got != calls {
 			t.Fatalf("Calls returns %d, want %d", got, calls)
 		}
 	}
-	if in.End(ErrStopped); in.Calls() != 0 {
+	if in.End(contract.ErrStopped); in.Calls() != 0 {
 		t.Errorf("%d calls are left after End", in.Calls())
 	}
 }

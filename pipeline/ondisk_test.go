@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // diskApplier returns an applier whose state machine holds the entries up to held.
@@ -30,7 +31,7 @@ func TestOnDiskRebuildsItsSessions(t *testing.T) {
 	a, sm := diskApplier(t, 5, nil)
 	pushSession(t, a, 1, register(10))
 	a.Push(testFrame(t, 1, 2, "old"), nil)
-	if _, err := capture(t, a); !errors.Is(err, ErrBusy) || err.Error() != "the sessions are being rebuilt from the log and have reached entry 2 of 5: busy" {
+	if _, err := capture(t, a); !errors.Is(err, contract.ErrBusy) || err.Error() != "the sessions are being rebuilt from the log and have reached entry 2 of 5: busy" {
 		t.Errorf("a state that is ahead of the applied entry was captured: %v", err)
 	}
 	if c, err := sync1(t, a); err != nil || c.Base.ID != at(2) {
@@ -87,7 +88,7 @@ func TestOnDiskThatLostItsState(t *testing.T) {
 	}
 	a.Close()
 	_, err = NewApplier(&disk{held: at(1)}, ApplierStart{Base: c.Base, Sessions: c.Sessions, Held: at(1)}, ApplierEvents{})
-	var smErr *StateMachineError
+	var smErr *contract.StateMachineError
 	if !errors.As(err, &smErr) || smErr.Call != "Applied" ||
 		err.Error() != "state machine failed in Applied at entries 1 to 2: it holds the entries up to T1-N1-1, but had made those up to T1-N1-2 durable before; its files are older than the log" {
 		t.Errorf("got %v", err)
@@ -155,7 +156,7 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 // completes a state at ".".
 type parts struct{ lines []string }
 
-func (p *parts) Collect(e Entry) (Collected, error) {
+func (p *parts) Collect(e codec.Entry) (Collected, error) {
 	switch line := string(e.Data); line {
 	case "no":
 		return Collected{Refusal: errors.New("refused")}, nil

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // pace sizes the calls of Apply by their duration. With a slow state machine, smaller calls let
@@ -76,11 +79,11 @@ func (a *Applier) CallTime() time.Duration { return time.Duration(a.pace.fixed.L
 func (a *Applier) ApplyTime() time.Duration { return time.Duration(a.pace.total.Load()) }
 
 // Cut stops applying after the current call of Apply. Callers of later entries get an
-// [UnknownError]: their entries are in the log and will be applied at the next start.
+// [contract.UnknownError]: their entries are in the log and will be applied at the next start.
 func (a *Applier) Cut() { a.pace.cut.Store(true) }
 
 // give passes entries to the state machine, in several calls if it is slow.
-func (a *Applier) give(entries []Entry, results []Result) error {
+func (a *Applier) give(entries []codec.Entry, results []contract.Result) error {
 	for len(entries) > 0 {
 		if a.pace.cut.Load() {
 			return errCut

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // database is a state machine that needs some time for each entry.
@@ -15,7 +18,7 @@ type database struct {
 	calls          []int         // number of entries in each
 }
 
-func (d *database) Apply(entries []Entry, _ []Result) error {
+func (d *database) Apply(entries []codec.Entry, _ []contract.Result) error {
 	d.calls = append(d.calls, len(entries))
 	time.Sleep(time.Duration(len(entries))*d.each + d.perCall + d.stall)
 	d.stall = 0
@@ -91,8 +94,8 @@ func TestCutEndsWithTheCallThatRuns(t *testing.T) {
 		if took := time.Since(began); took < 70*time.Second || took > 71*time.Second {
 			t.Errorf("closed after %v, want one call after the cut", took)
 		}
-		if !errors.Is(behind, ErrStopped) {
-			t.Errorf("the function behind the entries got %v, want %v", behind, ErrStopped)
+		if !errors.Is(behind, contract.ErrStopped) {
+			t.Errorf("the function behind the entries got %v, want %v", behind, contract.ErrStopped)
 		}
 	})
 }

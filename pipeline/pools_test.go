@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // All groups of a process share spareBuffers, batches and outcomeSlices. If one group returns an
@@ -130,9 +131,9 @@ func TestUsersOfBatchesAndOutcomesKeepTheirResults(t *testing.T) {
 		if err := sealAndCompare(b, want); err != nil {
 			return err
 		}
-		var results []Result
+		var results []contract.Result
 		for _, data := range want {
-			results = append(results, Result{Data: data})
+			results = append(results, contract.Result{Data: data})
 		}
 		b.Answer(results)
 		if !slices.EqualFunc(got, want, bytes.Equal) {

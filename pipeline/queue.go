@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Ticket is the handle of a call that waits for admission, by which the call can be withdrawn. It
@@ -97,14 +99,15 @@ func (t *Ticket) ended(now time.Time) error {
 		return nil
 	case t.ctx.Done() == nil:
 		// The caller waits elsewhere, so there is no context whose error it could get.
-		return &OverloadError{}
+		return &contract.OverloadError{}
 	}
 	// The deadline has passed, but the context's timer has not fired yet.
 	late := context.DeadlineExceeded
-	return &ContextError{Err: late, Cause: late, What: waitsForAdmission}
+	return &contract.ContextError{Err: late, Cause: late, What: waitsForAdmission}
 }
 
-// waitsForAdmission is the [ContextError].What of a call that gave up before its admission.
+// waitsForAdmission is the [contract.ContextError].What of a call that gave up before its
+// admission.
 const waitsForAdmission = "room for a proposal"
 
 // waitList is a doubly linked list of the calls and runs that wait for admission, oldest first.
@@ -320,9 +323,9 @@ func (in *Intake) refuse(t *Ticket, err error) {
 			in.count(-EntryOverhead)
 			in.grantMemory()
 			in.unlock()
-			w.fn(Result{}, err)
+			w.fn(contract.Result{}, err)
 		})
 	default:
-		in.answers = append(in.answers, func() { w.fn(Result{}, err) })
+		in.answers = append(in.answers, func() { w.fn(contract.Result{}, err) })
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // answerAll answers batches, and returns the first letter of each entry.
@@ -36,7 +37,7 @@ func answerEntries(t *testing.T, batches []*Batch) (datas [][]byte) {
 		for _, e := range all {
 			datas = append(datas, e.Data)
 		}
-		b.Answer(make([]Result, len(all)))
+		b.Answer(make([]contract.Result, len(all)))
 	}
 	return datas
 }
@@ -61,7 +62,7 @@ func TestCallsWaitInOrderOfArrival(t *testing.T) {
 		for i, size := range []int{10, 50 << 10, 200 << 10, 10, 10} {
 			joinQueue(t.Context(), in, string(rune('a'+i)), size)
 		}
-		if _, err := in.Enqueue(&Proposal{Data: []byte("f")}, 0, func(Result, error) {}); err != nil {
+		if _, err := in.Enqueue(&Proposal{Data: []byte("f")}, 0, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		if in.Bytes() > 100<<10 || in.Line().Calls != 6 {
@@ -88,7 +89,7 @@ func TestCallThatLeavesTheQueueIsNotAppended(t *testing.T) {
 		withMemory, without := joinQueue(ctx, in, "a", 500), joinQueue(ctx, in, "b", 500)
 		stays := joinQueue(t.Context(), in, "c", 500)
 		for _, done := range []<-chan error{withMemory, without} {
-			if err, ok := (<-done).(*ContextError); !ok || err.Err != context.DeadlineExceeded {
+			if err, ok := (<-done).(*contract.ContextError); !ok || err.Err != context.DeadlineExceeded {
 				t.Errorf("got %v, want a ContextError", err)
 			}
 		}
@@ -113,8 +114,8 @@ func TestForecastRefusesOnlyLateCalls(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		first, second := joinQueue(ctx, in, "a", 1), joinQueue(ctx, in, "b", 1)
-		var late *OverloadError
-		if err := <-joinQueue(ctx, in, "c", 1); !errors.As(err, &late) || !errors.Is(err, ErrBusy) || *late != (OverloadError{1200 * time.Millisecond, time.Second}) {
+		var late *contract.OverloadError
+		if err := <-joinQueue(ctx, in, "c", 1); !errors.As(err, &late) || !errors.Is(err, contract.ErrBusy) || *late != (contract.OverloadError{Needs: 1200 * time.Millisecond, Left: time.Second}) {
 			t.Errorf("the third call: %v", err)
 		}
 		patient := joinQueue(t.Context(), in, "d", 1)
@@ -131,7 +132,7 @@ func proposeEach(t *testing.T, in *Intake, letters string) {
 	t.Helper()
 	for letter := range strings.SplitSeq(letters, "") {
 		p := &Proposal{Data: []byte(strings.Repeat(letter, 100)), Bulk: letter < "a"}
-		if err := in.SubmitAsync(p, func(Result, error) {}); err != nil {
+		if err := in.SubmitAsync(p, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -150,7 +151,7 @@ func TestAllCallsShareOneOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
-		ignore := func(Result, error) {}
+		ignore := func(contract.Result, error) {}
 		proposeEach(t, in, "abc")
 		joinQueue(t.Context(), in, "d", 1)
 		_, enqueued := in.Enqueue(&Proposal{Data: []byte("e")}, 0, ignore)
@@ -200,7 +201,7 @@ func TestSmallProposalsPassACallThatNeedsMemory(t *testing.T) {
 		joinQueue(t.Context(), in, "a", 2*each)
 		waits := joinQueue(t.Context(), in, "z", 3*each-EntryOverhead)
 		proposeEach(t, in, "b")
-		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(Result, error) {}); err != nil {
+		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		in.Allow(Allowance{Room: 1})
@@ -222,7 +223,7 @@ func TestPassingDoesNotKeepACallOut(t *testing.T) {
 		got := ""
 		for range 8 {
 			// There is space for it, so only the bound can refuse it.
-			_ = in.ProposeAsync([]byte(strings.Repeat("b", 100)), func(Result, error) {})
+			_ = in.ProposeAsync([]byte(strings.Repeat("b", 100)), func(contract.Result, error) {})
 			in.Allow(Allowance{Room: 1, Portion: 1})
 			got += answerAll(t, in.Take(nil))
 			synctest.Wait()
@@ -237,7 +238,7 @@ func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	in.Allow(Allowance{})
 	proposeEach(t, in, "ABCDEFGH")
-	if err := in.ProposeAsync([]byte(strings.Repeat("a", 8<<20)), func(Result, error) {}); err != nil {
+	if err := in.ProposeAsync([]byte(strings.Repeat("a", 8<<20)), func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	proposeEach(t, in, "b")
@@ -254,7 +255,7 @@ func TestLikelyHangUpsArePostponed(t *testing.T) {
 		in.Allow(Allowance{})
 		patient := joinQueue(t.Context(), in, "a", 1)
 		var refusal error
-		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("b")}, func(_ Result, err error) { refusal = err }); err != nil {
+		if err := in.SubmitAsyncContext(t.Context(), &Proposal{Data: []byte("b")}, func(_ contract.Result, err error) { refusal = err }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(900 * time.Millisecond)
@@ -264,7 +265,7 @@ func TestLikelyHangUpsArePostponed(t *testing.T) {
 			Patience: Patience{Least: time.Second, Most: time.Second},
 		}
 		in.Allow(overload)
-		if got := answerAll(t, in.Take(nil)); got != "c" || !errors.As(refusal, new(*OverloadError)) {
+		if got := answerAll(t, in.Take(nil)); got != "c" || !errors.As(refusal, new(*contract.OverloadError)) {
 			t.Errorf("appended %q and refused with %v, want only the young call, and an OverloadError", got, refusal)
 		}
 		time.Sleep(300 * time.Millisecond)
@@ -282,8 +283,8 @@ func TestEndFailsEveryWaitingCall(t *testing.T) {
 		in.Allow(Allowance{})
 		proposeEach(t, in, "Aa")
 		withMemory, without := joinQueue(t.Context(), in, "b", 1), joinQueue(t.Context(), in, "c", 2000)
-		left := in.End(ErrStopped)
-		if one, other := <-withMemory, <-without; one != ErrStopped || other != ErrStopped {
+		left := in.End(contract.ErrStopped)
+		if one, other := <-withMemory, <-without; one != contract.ErrStopped || other != contract.ErrStopped {
 			t.Errorf("the calls returned %v and %v, want ErrStopped", one, other)
 		}
 		if got := answerAll(t, left); len(got) != 2 || in.Bytes() != 0 || in.Backlog() {
@@ -297,7 +298,7 @@ func TestCoverMakesSpace(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{BytesMax: 2 * each})
 	in.Allow(Allowance{})
 	proposeEach(t, in, "ab")
-	if err := in.ProposeAsync(nil, func(Result, error) {}); !errors.Is(err, ErrBusy) {
+	if err := in.ProposeAsync(nil, func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
 		t.Errorf("a full intake returned %v", err)
 	}
 	if covered := in.Cover(1 << 20); covered != 2*each {
@@ -314,16 +315,16 @@ func TestEndLeavesNothingCovered(t *testing.T) {
 	var callback func()
 	in := newTestIntake(t, IntakeConfig{Callbacks: func(fn func()) { callback = fn }})
 	in.Allow(Allowance{})
-	if err := in.SubmitAsyncContext(t.Context(), &Proposal{}, func(Result, error) {}); err != nil {
+	if err := in.SubmitAsyncContext(t.Context(), &Proposal{}, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
-	in.refuse(in.ordinary.first, ErrStopped)
+	in.refuse(in.ordinary.first, contract.ErrStopped)
 	in.unlock()
 	if covered := in.Cover(1 << 20); covered != EntryOverhead {
 		t.Fatalf("%d bytes of the refused call are covered, want %d", covered, EntryOverhead)
 	}
-	in.End(ErrStopped)
+	in.End(contract.ErrStopped)
 	if covered := in.Cover(0); covered != 0 {
 		t.Errorf("%d bytes are still covered after End", covered)
 	}
@@ -340,9 +341,9 @@ func TestSplitKeepsEachCallWithItsEntry(t *testing.T) {
 		p := &Proposal{
 			Data:      []byte(strings.Repeat(letter, 200)),
 			Committed: func(id codec.LogID) { note(id.Index) },
-			Observe:   func(StageTime) { note("traced") },
+			Observe:   func(contract.StageTime) { note("traced") },
 		}
-		if err := in.SubmitAsync(p, func(Result, error) { note("answered") }); err != nil {
+		if err := in.SubmitAsync(p, func(contract.Result, error) { note("answered") }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -352,7 +353,7 @@ func TestSplitKeepsEachCallWithItsEntry(t *testing.T) {
 		t.Error("a batch of one call was split")
 	}
 	for _, b := range []*Batch{head, rest} {
-		b.Traces().Pass(StageIntake, time.Now())
+		b.Traces().Pass(contract.StageIntake, time.Now())
 		notices, _ := b.TakeNotices()
 		notices.Committed(codec.LogID{Index: 1})
 		letters := answerAll(t, []*Batch{b})

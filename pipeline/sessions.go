@@ -68,8 +68,8 @@ func OnlyTime(sessions []byte) ([]byte, error) {
 	return only.AppendTo(sessionsHeader(codec.LogID{})), nil
 }
 
-// WithoutSums returns a [Captured].Sessions without what depends on the node's [Comparison] and
-// restarts. The rest is the same on all nodes.
+// WithoutSums returns a [Captured].Sessions without what depends on the node's
+// [contract.Comparison] and restarts. The rest is the same on all nodes.
 func WithoutSums(sessions []byte) []byte {
 	if len(sessions) < sessionsHeaderSize+recordSize || sessions[0] != sessionsVersion2 {
 		return sessions

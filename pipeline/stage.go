@@ -1,67 +1,18 @@
 package pipeline
 
 import (
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"time"
 
-	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
-
-// Stage is a part of a proposal's way through the node that accepts it. Intake, quorum, apply and
-// answer follow one another without a gap. The others run concurrently within quorum, or end later
-// if the quorum didn't need them.
-type Stage uint8
-
-const (
-	// StageIntake lasts from the call until its batch has its place in the log. It includes the
-	// wait in the proposal queue.
-	StageIntake Stage = iota + 1
-	// StageWALWrite lasts from then until this node's log has written the frame, before its sync.
-	StageWALWrite
-	// StageWALSync lasts from then until the group commit is durable.
-	StageWALSync
-	// StageNetwork lasts from sending the append to one peer until its answer, which says that the
-	// frame is durable there.
-	StageNetwork
-	// StageQuorum lasts from the end of StageIntake until the entry is known to be committed.
-	StageQuorum
-	// StageApply lasts from then until the state machine has applied the entry.
-	StageApply
-	// StageAnswer lasts from then until the caller runs again, or its function is about to be
-	// called.
-	StageAnswer
-	// StageEnd is one past the last stage.
-	StageEnd
-)
-
-var stageNames = [StageEnd]string{
-	StageIntake: "intake", StageWALWrite: "wal_write", StageWALSync: "wal_sync", StageNetwork: "network",
-	StageQuorum: "quorum", StageApply: "apply", StageAnswer: "answer",
-}
-
-// String returns the name used in results and metrics: "intake", "wal_write" and so on.
-func (s Stage) String() string {
-	if s == 0 || s >= StageEnd {
-		return fmt.Sprintf("stage %d", uint8(s))
-	}
-	return stageNames[s]
-}
-
-// StageTime is the time that one proposal spent in one stage.
-type StageTime struct {
-	Stage    Stage
-	Duration time.Duration
-	Peer     codec.NodeID // the peer, for [StageNetwork]; else 0
-	End      time.Time    // when the stage ended
-}
 
 // Sampling selects calls to trace through the stages. The zero value traces none.
 type Sampling struct {
 	// Observe receives the times of the traced calls, from several goroutines at once. It must not
 	// block.
-	Observe func(StageTime)
+	Observe func(contract.StageTime)
 	// Interval is the average time between two traced calls, accurate to a factor of two, if there
 	// are enough calls. Each call is equally likely to be chosen. It must be above 0.
 	Interval time.Duration
@@ -71,18 +22,18 @@ type Sampling struct {
 //
 // Owner: that of the call's batch; at the end the caller.
 type Trace struct {
-	observe func(StageTime)
-	next    Stage // the current one of the consecutive stages
+	observe func(contract.StageTime)
+	next    contract.Stage // the current one of the consecutive stages
 	at      time.Time
 }
 
 // also returns a trace that reports to another function, too. t may be nil.
-func (t *Trace) also(observe func(StageTime)) *Trace {
+func (t *Trace) also(observe func(contract.StageTime)) *Trace {
 	if t == nil {
-		return &Trace{observe: observe, next: StageIntake, at: time.Now()}
+		return &Trace{observe: observe, next: contract.StageIntake, at: time.Now()}
 	}
 	sampled := t.observe
-	t.observe = func(st StageTime) {
+	t.observe = func(st contract.StageTime) {
 		sampled(st)
 		observe(st)
 	}
@@ -95,34 +46,34 @@ type Traces []*Trace
 
 // Pass ends the stage s and begins the one that follows it. It ignores traces in another stage: a
 // call whose leader lost its leadership has missed a stage and is no longer traced.
-func (ts Traces) Pass(s Stage, now time.Time) {
+func (ts Traces) Pass(s contract.Stage, now time.Time) {
 	for _, t := range ts {
 		t.pass(s, now)
 	}
 }
 
 // Tell reports a concurrent stage, once for each trace.
-func (ts Traces) Tell(st StageTime) {
+func (ts Traces) Tell(st contract.StageTime) {
 	for _, t := range ts {
 		t.observe(st)
 	}
 }
 
-func (t *Trace) pass(s Stage, now time.Time) {
+func (t *Trace) pass(s contract.Stage, now time.Time) {
 	if t.next != s {
 		return
 	}
-	t.observe(StageTime{Stage: s, Duration: now.Sub(t.at), End: now})
+	t.observe(contract.StageTime{Stage: s, Duration: now.Sub(t.at), End: now})
 	t.at = now
 	switch s {
-	case StageIntake:
-		t.next = StageQuorum
-	case StageQuorum:
-		t.next = StageApply
-	case StageApply:
-		t.next = StageAnswer
+	case contract.StageIntake:
+		t.next = contract.StageQuorum
+	case contract.StageQuorum:
+		t.next = contract.StageApply
+	case contract.StageApply:
+		t.next = contract.StageAnswer
 	default:
-		t.next = StageEnd
+		t.next = contract.StageEnd
 	}
 }
 
@@ -184,7 +135,7 @@ func (s *sampler) follow() *Trace {
 	// The gap is random, with a mean of every. A fixed gap could fall in step with a pattern in the
 	// calls.
 	s.left = 1 + rand.IntN(2*s.every-1)
-	return &Trace{observe: s.Observe, next: StageIntake, at: now}
+	return &Trace{observe: s.Observe, next: contract.StageIntake, at: now}
 }
 
 // adapt recomputes every if the calls were traced more than twice as often as configured, or less

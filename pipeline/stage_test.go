@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // stageRecorder records the observed stages.
@@ -20,7 +21,7 @@ type stageRecorder struct {
 	lines []string
 }
 
-func (b *stageRecorder) observe(st StageTime) {
+func (b *stageRecorder) observe(st contract.StageTime) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = append(b.lines, fmt.Sprintf("%v=%v", st.Stage, st.Duration))
@@ -52,7 +53,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			done <- err
 		},
 		"ProposeAsync": func(in *Intake, done chan<- error) {
-			if err := in.ProposeAsync([]byte("x"), func(_ Result, err error) { done <- err }); err != nil {
+			if err := in.ProposeAsync([]byte("x"), func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -63,7 +64,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(&Proposal{Data: []byte("x")}, func(_ Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(&Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -89,7 +90,7 @@ func TestObservedProposals(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(&Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(&Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -132,10 +133,10 @@ func passStages(t *testing.T, cfg IntakeConfig, call func(*Intake, chan<- error)
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.Traces().Pass(StageIntake, time.Now())
-		b.Traces().Tell(StageTime{Stage: StageNetwork, Duration: time.Second, Peer: 2})
+		b.Traces().Pass(contract.StageIntake, time.Now())
+		b.Traces().Tell(contract.StageTime{Stage: contract.StageNetwork, Duration: time.Second, Peer: 2})
 		time.Sleep(2 * time.Millisecond)
-		b.Traces().Pass(StageQuorum, time.Now())
+		b.Traces().Pass(contract.StageQuorum, time.Now())
 		a.Push(f, b)
 		time.Sleep(4 * time.Millisecond)
 		sm.gate <- struct{}{}
@@ -165,8 +166,8 @@ func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(2 * time.Millisecond)
 		for _, b := range append(first, in.Take(nil)...) {
-			b.Traces().Pass(StageIntake, time.Now())
-			b.Fail(ErrStopped)
+			b.Traces().Pass(contract.StageIntake, time.Now())
+			b.Fail(contract.ErrStopped)
 			<-done
 		}
 		if got := recorder.take(); got != "intake=5ms intake=5ms" {
@@ -179,7 +180,7 @@ func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	propose := func(in *Intake) chan error {
 		done := make(chan error, 1)
-		if err := in.ProposeAsync([]byte("x"), func(_ Result, err error) { done <- err }); err != nil {
+		if err := in.ProposeAsync([]byte("x"), func(_ contract.Result, err error) { done <- err }); err != nil {
 			t.Fatal(err)
 		}
 		return done
@@ -188,9 +189,9 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	in := newTestIntake(t, recorder.always())
 	done := propose(in)
 	b := in.Take(nil)[0]
-	b.Traces().Pass(StageIntake, time.Now())
-	b.Lose(codec.LogID{Index: 1}, ErrStopped)
-	if err := <-done; !errors.As(err, new(*UnknownError)) {
+	b.Traces().Pass(contract.StageIntake, time.Now())
+	b.Lose(codec.LogID{Index: 1}, contract.ErrStopped)
+	if err := <-done; !errors.As(err, new(*contract.UnknownError)) {
 		t.Error(err)
 	}
 	if got := recorder.take(); strings.Contains(got, " ") || !strings.HasPrefix(got, "intake=") {
@@ -198,7 +199,7 @@ func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	}
 	done = propose(in)
 	b = in.Take(nil)[0]
-	b.Traces().Pass(StageIntake, time.Now())
+	b.Traces().Pass(contract.StageIntake, time.Now())
 	recorder.take()
 	f, err := b.Seal(1, codec.LeaderID{Term: 1, Node: 1}, 1, codec.CompressionNone)
 	if err != nil {
@@ -222,18 +223,18 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 	cfg := recorder.always()
 	cfg.BytesMax = 1
 	in := newTestIntake(t, cfg)
-	ignore := func(Result, error) {}
+	ignore := func(contract.Result, error) {}
 	if err := in.ProposeAsync([]byte("x"), ignore); err != nil {
 		t.Fatal(err)
 	}
-	if err := in.ProposeAsync([]byte("x"), ignore); !errors.Is(err, ErrBusy) {
+	if err := in.ProposeAsync([]byte("x"), ignore); !errors.Is(err, contract.ErrBusy) {
 		t.Fatal(err)
 	}
 	b := in.Take(nil)[0]
 	if n := len(b.Traces()); n != 1 {
 		t.Errorf("%d traces in a batch with one call", n)
 	}
-	b.Fail(ErrStopped)
+	b.Fail(contract.ErrStopped)
 	if got := recorder.take(); got != "" {
 		t.Errorf("observed %q for refused calls", got)
 	}
@@ -243,7 +244,7 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{Sampling: Sampling{Interval: time.Nanosecond}})
 	for range 1000 {
-		if err := in.ProposeAsync([]byte("x"), func(Result, error) {}); err != nil {
+		if err := in.ProposeAsync([]byte("x"), func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -251,7 +252,7 @@ func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 		if b.Traces() != nil || slices.ContainsFunc(b.waiters, func(w waiter) bool { return w.call != nil && w.call.trace != nil }) {
 			t.Error("a call is traced")
 		}
-		b.Fail(ErrStopped)
+		b.Fail(contract.ErrStopped)
 	}
 	if in.sample.Observe != nil || in.sample.call() != nil {
 		t.Error("the sampler traces a call")
@@ -262,7 +263,7 @@ func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 // any rate, and after the rate has changed.
 func TestSamplingKeepsToItsInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSampler(Sampling{Observe: func(StageTime) {}, Interval: time.Millisecond})
+		s := newSampler(Sampling{Observe: func(contract.StageTime) {}, Interval: time.Millisecond})
 		count := func(calls int, gap time.Duration) (followed int) {
 			for range calls {
 				time.Sleep(gap)
@@ -294,7 +295,7 @@ func TestSamplingKeepsToItsInterval(t *testing.T) {
 // others.
 func TestSamplingFavoursNoTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSampler(Sampling{Observe: func(StageTime) {}, Interval: time.Millisecond})
+		s := newSampler(Sampling{Observe: func(contract.StageTime) {}, Interval: time.Millisecond})
 		var calls, followed [2]int // during a stall, and otherwise
 		for n := range 4000 {
 			stall, gap := 0, 200*time.Microsecond
@@ -320,7 +321,7 @@ func TestSamplingFavoursNoTime(t *testing.T) {
 func TestSamplingFavoursNoPlaceInABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const burst, parts = 64, 4
-		s := newSampler(Sampling{Observe: func(StageTime) {}, Interval: time.Millisecond})
+		s := newSampler(Sampling{Observe: func(contract.StageTime) {}, Interval: time.Millisecond})
 		var followed [parts]int
 		for range 20_000 {
 			time.Sleep(time.Millisecond)
@@ -347,13 +348,13 @@ func TestSamplingFavoursNoPlaceInABurst(t *testing.T) {
 
 func TestStageNames(t *testing.T) {
 	var names []string
-	for s := StageIntake; s < StageEnd; s++ {
+	for s := contract.StageIntake; s < contract.StageEnd; s++ {
 		names = append(names, s.String())
 	}
 	if got, want := strings.Join(names, " "), "intake wal_write wal_sync network quorum apply answer"; got != want {
 		t.Errorf("the stages are %q, want %q", got, want)
 	}
-	if got := Stage(0).String() + ", " + StageEnd.String(); got != "stage 0, stage 8" {
+	if got := contract.Stage(0).String() + ", " + contract.StageEnd.String(); got != "stage 0, stage 8" {
 		t.Errorf("an invalid stage is named %q", got)
 	}
 }

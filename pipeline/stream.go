@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/blocks"
 )
 
@@ -25,8 +26,8 @@ type ColdFrame struct {
 //
 // Owner: the group's loop.
 type StreamStage struct {
-	log       GroupLog
-	transport Transport
+	log       contract.GroupLog
+	transport contract.Transport
 	loaded    func(ColdFrame) // called by the log, from any goroutine
 	out       [codec.LaneEnd][]codec.Packet
 	waiting   map[codec.NodeID]*coldStream
@@ -67,7 +68,7 @@ type streamPacket struct {
 
 // NewStreamStage returns a stage that takes frames from log. log calls loaded once for each frame
 // it was asked to read, on any goroutine; the loop then calls [StreamStage.Loaded].
-func NewStreamStage(log GroupLog, transport Transport, loaded func(ColdFrame)) *StreamStage {
+func NewStreamStage(log contract.GroupLog, transport contract.Transport, loaded func(ColdFrame)) *StreamStage {
 	return &StreamStage{log: log, transport: transport, loaded: loaded, waiting: map[codec.NodeID]*coldStream{}}
 }
 

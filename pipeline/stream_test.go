@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // recorder is a transport that records its packets.
 type recorder struct {
-	Transport
+	contract.Transport
 	sent []string
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // slowDisk syncs in the background. Each sync ends with the next function from outcomes.
@@ -103,7 +104,7 @@ func TestFailedBackgroundSyncStopsTheNode(t *testing.T) {
 			failure := <-s.failed
 			_, syncErr := sync1(t, s.Applier)
 			for i, err := range []error{failure, s.wait(), syncErr, s.Close()} {
-				if !errors.As(err, new(*StateMachineError)) || !strings.Contains(err.Error(), want) {
+				if !errors.As(err, new(*contract.StateMachineError)) || !strings.Contains(err.Error(), want) {
 					t.Errorf("error %d is %v, want %q", i, err, want)
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/session"
 )
 
@@ -16,7 +17,7 @@ type timed struct {
 	times []string
 }
 
-func (m *timed) note(e Entry) {
+func (m *timed) note(e codec.Entry) {
 	about := "-"
 	if !e.Time.IsZero() {
 		about = fmt.Sprint(e.Time.UnixMilli())
@@ -24,14 +25,14 @@ func (m *timed) note(e Entry) {
 	m.times = append(m.times, fmt.Sprintf("%d%s@%s", e.ID.Index, e.Data, about))
 }
 
-func (m *timed) Apply(entries []Entry, results []Result) error {
+func (m *timed) Apply(entries []codec.Entry, results []contract.Result) error {
 	for _, e := range entries {
 		m.note(e)
 	}
 	return m.disk.Apply(entries, results)
 }
 
-func (m *timed) Tick(e Entry) error {
+func (m *timed) Tick(e codec.Entry) error {
 	m.note(e)
 	m.disk.given = e.ID
 	return nil
@@ -131,6 +132,6 @@ func TestFailedTickStopsTheNode(t *testing.T) {
 	}
 }
 
-type failingTicker struct{ StateMachine }
+type failingTicker struct{ contract.StateMachine }
 
-func (failingTicker) Tick(e Entry) error { panic(fmt.Sprint("at ", e.Time.UnixMilli())) }
+func (failingTicker) Tick(e codec.Entry) error { panic(fmt.Sprint("at ", e.Time.UnixMilli())) }

@@ -4,35 +4,27 @@ import (
 	"errors"
 	"fmt"
 	"io"
-)
 
-// StateChecker is a [Snapshotter] that can check whether it could read a state, without changing
-// its own. Usually that takes one line: create a new state machine and call its Restore.
-type StateChecker interface {
-	Snapshotter
-	// CheckState reads r as Restore or Adopt would, and returns the error that they would return.
-	// It must not change the state. It is called on a goroutine of its own, concurrently with all
-	// other methods.
-	CheckState(r io.Reader) error
-}
+	"github.com/millrace/millrace/codec/contract"
+)
 
 // Try checks, after everything pushed before, whether the state machine can read the state from
 // open, and calls done with the result. open is called on the applier's goroutine.
 //
-// A [StateChecker] does this on a goroutine from run. Any other state machine in memory really
-// loads the state: keep first saves the current one and returns a function that opens it, from
-// which it is restored afterwards. Nothing is applied meanwhile. The node stops if the old state
-// can't be restored, or after a panic, because the state machine may still hold a lock.
+// A [contract.StateChecker] does this on a goroutine from run. Any other state machine in memory
+// really loads the state: keep first saves the current one and returns a function that opens it,
+// from which it is restored afterwards. Nothing is applied meanwhile. The node stops if the old
+// state can't be restored, or after a panic, because the state machine may still hold a lock.
 //
 // A state machine on disk isn't tested: after a crash it could hold a state that doesn't match the
 // log.
-func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
+func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(contract.SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
 	a.addItem(applyItem{callback: func(failure error) error {
 		if failure != nil {
 			done(failure)
 			return nil
 		}
-		if sm, ok := a.sm.(StateChecker); ok {
+		if sm, ok := a.sm.(contract.StateChecker); ok {
 			at := a.state.base.ID.Index
 			r, err := open()
 			if err != nil {
@@ -42,7 +34,7 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 			run(func() { done(readWhole("CheckState", at, r, sm.CheckState)) })
 			return nil
 		}
-		if _, onDisk := a.sm.(OnDisk); onDisk {
+		if _, onDisk := a.sm.(contract.OnDisk); onDisk {
 			done(nil)
 			return nil
 		}
@@ -56,7 +48,7 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 
 // try returns why the state machine refuses a state, and, separately, why its own state could not
 // be restored afterwards.
-func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSource) (func() (io.ReadCloser, error), error)) (refusal, failure error) {
+func (a *Applier) try(open func() (io.ReadCloser, error), keep func(contract.SnapshotSource) (func() (io.ReadCloser, error), error)) (refusal, failure error) {
 	c, err := a.capture()
 	if err != nil {
 		return err, nil
@@ -68,7 +60,7 @@ func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSour
 	}
 	id := a.state.base.ID
 	refusal = restoreState(a.sm, id, thisLog, open)
-	var failed *StateMachineError
+	var failed *contract.StateMachineError
 	// After a panic the state machine may still hold a lock, so another Restore could hang.
 	if errors.As(refusal, &failed) && failed.Stack != "" {
 		return nil, refusal

@@ -3,12 +3,14 @@ package pipeline
 import (
 	"errors"
 	"strings"
+
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // PublicText returns the text of an error for readers without a credential, such as probes. It
 // leaves out the state machine's own words, which may quote commands or state.
 func PublicText(err error) string {
-	var failed *StateMachineError
+	var failed *contract.StateMachineError
 	if !errors.As(err, &failed) {
 		return err.Error()
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestCallbacks: clients that write from callbacks count like others, also when writes fail or find
@@ -17,7 +17,7 @@ func TestCallbacks(t *testing.T) {
 		case 20:
 			return time.Millisecond, errors.New("refused")
 		case 40:
-			return time.Millisecond, &pipeline.UnknownError{Cause: errors.New("lost")}
+			return time.Millisecond, &contract.UnknownError{Cause: errors.New("lost")}
 		}
 		return time.Millisecond, nil
 	}

@@ -13,18 +13,19 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
 // scripted is a server whose calls a test defines.
 type scripted struct {
 	*server
-	call func(s *server, ctx context.Context, data []byte) (pipeline.Result, error)
+	call func(s *server, ctx context.Context, data []byte) (contract.Result, error)
 }
 
 func (s scripted) Proposer() (Proposer, error) { return s, s.noProposer }
 
-func (s scripted) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
+func (s scripted) Propose(ctx context.Context, data []byte) (contract.Result, error) {
 	return s.call(s.server, ctx, data)
 }
 
@@ -36,34 +37,34 @@ func startTimed(source Source, attempts int, p pause.Timer) *Run {
 	}, source, func() pause.Timer { return p })
 }
 
-func answerAfter(d time.Duration) func(*server, context.Context, []byte) (pipeline.Result, error) {
-	return func(s *server, _ context.Context, data []byte) (pipeline.Result, error) {
+func answerAfter(d time.Duration) func(*server, context.Context, []byte) (contract.Result, error) {
+	return func(s *server, _ context.Context, data []byte) (contract.Result, error) {
 		pass(d)
 		return s.apply(data, nil), nil
 	}
 }
 
-func refuseAtOnce(*server, context.Context, []byte) (pipeline.Result, error) {
-	return pipeline.Result{}, pipeline.ErrBusy
+func refuseAtOnce(*server, context.Context, []byte) (contract.Result, error) {
+	return contract.Result{}, contract.ErrBusy
 }
 
-func refuseAtDeadline(_ *server, ctx context.Context, _ []byte) (pipeline.Result, error) {
+func refuseAtDeadline(_ *server, ctx context.Context, _ []byte) (contract.Result, error) {
 	<-ctx.Done()
-	return pipeline.Result{}, pipeline.EndedWaiting(ctx, "room")
+	return contract.Result{}, pipeline.EndedWaiting(ctx, "room")
 }
 
-func applyAndTimeOut(s *server, ctx context.Context, data []byte) (pipeline.Result, error) {
+func applyAndTimeOut(s *server, ctx context.Context, data []byte) (contract.Result, error) {
 	s.apply(data, nil)
 	<-ctx.Done()
-	return pipeline.Result{}, &pipeline.UnknownError{Cause: ctx.Err()}
+	return contract.Result{}, &contract.UnknownError{Cause: ctx.Err()}
 }
 
 func TestOutcomesWithADeadline(t *testing.T) {
-	type call = func(*server, context.Context, []byte) (pipeline.Result, error)
+	type call = func(*server, context.Context, []byte) (contract.Result, error)
 	// inTurn makes a call for each attempt. The attempts of a write share its payload.
 	inTurn := func(calls ...call) call {
 		made := map[*byte]int{}
-		return func(s *server, ctx context.Context, data []byte) (pipeline.Result, error) {
+		return func(s *server, ctx context.Context, data []byte) (contract.Result, error) {
 			s.mu.Lock()
 			n := made[&data[0]]
 			made[&data[0]]++
@@ -115,7 +116,7 @@ func TestOutcomesWithADeadline(t *testing.T) {
 
 func TestRefusedWriteThatIsAppliedFailsTheCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := scripted{newServer(2, 16, nil), func(s *server, ctx context.Context, data []byte) (pipeline.Result, error) {
+		s := scripted{newServer(2, 16, nil), func(s *server, ctx context.Context, data []byte) (contract.Result, error) {
 			s.apply(data, nil)
 			return refuseAtDeadline(s, ctx, data)
 		}}

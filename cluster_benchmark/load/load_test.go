@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/leaks"
-	"github.com/millrace/millrace/pipeline"
 )
 
 func TestMain(m *testing.M) { leaks.VerifyTestMain(m, goleak.IgnoreCurrent()) } // a worker pool of netio's starts with the program and stays
@@ -53,19 +53,19 @@ func (s *server) admit() (time.Duration, error) {
 }
 
 // apply applies a put, unless it failed for certain.
-func (s *server) apply(data []byte, err error) pipeline.Result {
-	var unknown *pipeline.UnknownError
+func (s *server) apply(data []byte, err error) contract.Result {
+	var unknown *contract.UnknownError
 	if err != nil && !errors.As(err, &unknown) {
-		return pipeline.Result{}
+		return contract.Result{}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.next++
 	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: s.next}
-	if err := s.machine.Apply([]pipeline.Entry{{ID: id, Data: append([]byte(nil), data...)}}, nil); err != nil {
+	if err := s.machine.Apply([]codec.Entry{{ID: id, Data: append([]byte(nil), data...)}}, nil); err != nil {
 		panic(err)
 	}
-	return pipeline.Result{LogID: id}
+	return contract.Result{LogID: id}
 }
 
 // pass returns when d has passed on the virtual clock that all of these tests run on.
@@ -75,15 +75,15 @@ func pass(d time.Duration) {
 	<-passed
 }
 
-func (s *server) Propose(_ context.Context, data []byte) (pipeline.Result, error) {
+func (s *server) Propose(_ context.Context, data []byte) (contract.Result, error) {
 	d, err := s.admit()
 	pass(d)
 	return s.apply(data, err), err
 }
 
-func (s *server) ProposeAsync(data []byte, fn func(pipeline.Result, error)) error {
+func (s *server) ProposeAsync(data []byte, fn func(contract.Result, error)) error {
 	if s.busy {
-		return pipeline.ErrBusy
+		return contract.ErrBusy
 	}
 	d, err := s.admit()
 	data = append([]byte(nil), data...)
@@ -91,10 +91,10 @@ func (s *server) ProposeAsync(data []byte, fn func(pipeline.Result, error)) erro
 	return nil
 }
 
-func (s *server) ProposeBatch(ctx context.Context, datas [][]byte) ([]pipeline.Result, error) {
+func (s *server) ProposeBatch(ctx context.Context, datas [][]byte) ([]contract.Result, error) {
 	d, err := s.admit()
 	pass(d)
-	var results []pipeline.Result
+	var results []contract.Result
 	for _, data := range datas {
 		results = append(results, s.apply(data, err))
 	}
@@ -238,7 +238,7 @@ func TestFailedPuts(t *testing.T) {
 				case n%50 == 20:
 					return time.Millisecond, errRefused
 				case n%50 == 40:
-					return time.Millisecond, &pipeline.UnknownError{Cause: context.DeadlineExceeded}
+					return time.Millisecond, &contract.UnknownError{Cause: context.DeadlineExceeded}
 				}
 				return time.Millisecond, nil
 			})

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/pause"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 const ms = time.Millisecond
@@ -118,7 +118,7 @@ func TestRefusalsInAnOpenLoop(t *testing.T) {
 					return 0, errors.New("nobody leads")
 				case at >= 5*time.Second && unknown < 3:
 					unknown++
-					return ms, &pipeline.UnknownError{Cause: errors.New("lost")}
+					return ms, &contract.UnknownError{Cause: errors.New("lost")}
 				}
 				return ms, nil
 			})
@@ -409,7 +409,7 @@ func TestBooksOfAnOpenLoop(t *testing.T) {
 				case n%50 == 20:
 					return took, errors.New("not the leader")
 				case n%50 == 40:
-					return took, &pipeline.UnknownError{Cause: context.DeadlineExceeded}
+					return took, &contract.UnknownError{Cause: context.DeadlineExceeded}
 				}
 				return took, nil
 			})
@@ -443,7 +443,7 @@ func TestOutageBeyondTheEnd(t *testing.T) {
 		begun := time.Now()
 		s := newServer(4, 16, func(int) (time.Duration, error) {
 			if time.Since(begun) > 500*ms {
-				return ms, &pipeline.BusyError{}
+				return ms, &contract.BusyError{}
 			}
 			return ms, nil
 		})

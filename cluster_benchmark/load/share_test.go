@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // slowNodes answers a write at node n after n milliseconds, unless its caller has left.
@@ -23,12 +23,12 @@ type slowNode struct {
 	takes time.Duration
 }
 
-func (n slowNode) Propose(ctx context.Context, _ []byte) (pipeline.Result, error) {
+func (n slowNode) Propose(ctx context.Context, _ []byte) (contract.Result, error) {
 	select {
 	case <-time.After(n.takes):
-		return pipeline.Result{}, nil
+		return contract.Result{}, nil
 	case <-ctx.Done():
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: ctx.Err()}
+		return contract.Result{}, &contract.UnknownError{Cause: ctx.Err()}
 	}
 }
 

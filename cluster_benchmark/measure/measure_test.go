@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // fakeTarget answers each put after a time, on the virtual clock of a test, or fails it when it is
@@ -41,26 +41,26 @@ func newFakeTarget(takes time.Duration) *fakeTarget {
 
 func (f *fakeTarget) Proposer() (load.Proposer, error) { return f, nil }
 
-func (f *fakeTarget) Propose(_ context.Context, data []byte) (pipeline.Result, error) {
+func (f *fakeTarget) Propose(_ context.Context, data []byte) (contract.Result, error) {
 	timer := time.NewTimer(f.takes)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-f.closed:
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: pipeline.ErrStopped}
+		return contract.Result{}, &contract.UnknownError{Cause: contract.ErrStopped}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.next++
 	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: f.next}
-	return pipeline.Result{LogID: id}, f.machine.Apply([]pipeline.Entry{{ID: id, Data: data}}, nil)
+	return contract.Result{LogID: id}, f.machine.Apply([]codec.Entry{{ID: id, Data: data}}, nil)
 }
 
-func (f *fakeTarget) ProposeAsync([]byte, func(pipeline.Result, error)) error {
+func (f *fakeTarget) ProposeAsync([]byte, func(contract.Result, error)) error {
 	return errors.ErrUnsupported
 }
 
-func (f *fakeTarget) ProposeBatch(context.Context, [][]byte) ([]pipeline.Result, error) {
+func (f *fakeTarget) ProposeBatch(context.Context, [][]byte) ([]contract.Result, error) {
 	return nil, errors.ErrUnsupported
 }
 

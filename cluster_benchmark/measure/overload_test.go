@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // queueTarget applies writes in order from a queue, and refuses them while that is full.
@@ -36,22 +36,22 @@ func newQueueTarget(s setting.Scenario, length int) *queueTarget {
 
 func (q *queueTarget) Proposer() (load.Proposer, error) { return q, nil }
 
-func (q *queueTarget) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
+func (q *queueTarget) Propose(ctx context.Context, data []byte) (contract.Result, error) {
 	data, done := bytes.Clone(data), make(chan codec.LogID, 1)
 	select {
 	case q.queue <- func() {
 		id := codec.LogID{Index: q.machine.Last() + 1}
-		_ = q.machine.Apply([]pipeline.Entry{{ID: id, Data: data}}, nil) // never fails
+		_ = q.machine.Apply([]codec.Entry{{ID: id, Data: data}}, nil) // never fails
 		done <- id
 	}:
 	default:
-		return pipeline.Result{}, pipeline.ErrBusy
+		return contract.Result{}, contract.ErrBusy
 	}
 	select {
 	case id := <-done:
-		return pipeline.Result{LogID: id}, nil
+		return contract.Result{LogID: id}, nil
 	case <-ctx.Done():
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: ctx.Err()}
+		return contract.Result{}, &contract.UnknownError{Cause: ctx.Err()}
 	}
 }
 

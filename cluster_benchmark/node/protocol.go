@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Request kinds in addition to those of package member.
@@ -89,7 +89,7 @@ type counted struct {
 const idBytes = 3 * 8
 
 // appendApplied appends the log id of each applied write.
-func appendApplied(dst []byte, applied []pipeline.Result) []byte {
+func appendApplied(dst []byte, applied []contract.Result) []byte {
 	for i := range applied {
 		id := &applied[i].LogID
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(id.Leader.Term))
@@ -101,7 +101,7 @@ func appendApplied(dst []byte, applied []pipeline.Result) []byte {
 
 // appendData appends the result of each write, after its length (4 bytes). Only a node with a
 // user's workload sends these, behind the log IDs.
-func appendData(dst []byte, applied []pipeline.Result) []byte {
+func appendData(dst []byte, applied []contract.Result) []byte {
 	for i := range applied {
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(applied[i].Data)))
 		dst = append(dst, applied[i].Data...)
@@ -110,7 +110,7 @@ func appendData(dst []byte, applied []pipeline.Result) []byte {
 }
 
 // readData gives each result its part of src, and reports whether src is valid.
-func readData(src []byte, results []pipeline.Result) bool {
+func readData(src []byte, results []contract.Result) bool {
 	for i := range results {
 		if len(src) < 4 {
 			return false
@@ -126,7 +126,7 @@ func readData(src []byte, results []pipeline.Result) bool {
 
 // readApplied decodes the log IDs and any data of puts writes, reusing the results slice. Errors
 // wrap [codec.ErrCorrupt].
-func readApplied(src []byte, puts int, results []pipeline.Result) ([]pipeline.Result, error) {
+func readApplied(src []byte, puts int, results []contract.Result) ([]contract.Result, error) {
 	if len(src) < puts*idBytes {
 		return results, fmt.Errorf("results of %d bytes for %d puts: %w", len(src), puts, codec.ErrCorrupt)
 	}
@@ -134,7 +134,7 @@ func readApplied(src []byte, puts int, results []pipeline.Result) ([]pipeline.Re
 	results = results[:0]
 	for le := binary.LittleEndian; len(src) > 0; src = src[idBytes:] {
 		leader := codec.LeaderID{Term: codec.Term(le.Uint64(src)), Node: codec.NodeID(le.Uint64(src[8:]))}
-		results = append(results, pipeline.Result{LogID: codec.LogID{Leader: leader, Index: codec.Index(le.Uint64(src[16:]))}})
+		results = append(results, contract.Result{LogID: codec.LogID{Leader: leader, Index: codec.Index(le.Uint64(src[16:]))}})
 	}
 	// The data is copied, since the connection reuses its buffer.
 	if len(data) > 0 && !readData(bytes.Clone(data), results) {

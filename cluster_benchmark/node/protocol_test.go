@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 func TestAnswers(t *testing.T) {
 	leader, other := codec.LeaderID{Term: 3, Node: 2}, codec.LeaderID{Term: 4, Node: 1}
-	var applied []pipeline.Result
+	var applied []contract.Result
 	for _, id := range []codec.LogID{{Leader: leader, Index: 7}, {Leader: leader, Index: 8}, {Leader: leader, Index: 10}, {Leader: other, Index: 11}} {
-		applied = append(applied, pipeline.Result{LogID: id})
+		applied = append(applied, contract.Result{LogID: id})
 	}
 	done := appendApplied(nil, applied)
 	results, err := readApplied(done, len(applied), nil)

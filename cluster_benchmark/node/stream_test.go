@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/member"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // mute is a node that answers no writes until it is told to, and may say that it leads.
@@ -73,7 +73,7 @@ func TestSilentNode(t *testing.T) {
 		t.Error("given up although it owes nothing")
 	}
 	_, err := proposerOf(t, s).Propose(t.Context(), []byte("put"))
-	if !errors.As(err, new(*pipeline.UnknownError)) || !errors.Is(err, errSilent) {
+	if !errors.As(err, new(*contract.UnknownError)) || !errors.Is(err, errSilent) {
 		t.Errorf("%v, want an unknown fate, since no answer came", err)
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/loopback"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // echoing answers each command with itself.
 type echoing struct{}
 
-func (echoing) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (echoing) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		results[i].Data = bytes.Clone(e.Data)
 	}
@@ -26,7 +26,7 @@ func (echoing) Apply(entries []pipeline.Entry, results []pipeline.Result) error 
 }
 
 func init() {
-	open := func(string) (pipeline.StateMachine, error) { return echoing{}, nil }
+	open := func(string) (contract.StateMachine, error) { return echoing{}, nil }
 	own.Register(own.Workload{Name: "echo", New: open, Commands: slices.Values([][]byte{nil})})
 }
 
@@ -69,7 +69,7 @@ func TestWorkloadResultsReachRemoteClients(t *testing.T) {
 }
 
 func TestWorkloadResultsMustBeWhole(t *testing.T) {
-	applied := []pipeline.Result{{Data: []byte("abc")}, {}}
+	applied := []contract.Result{{Data: []byte("abc")}, {}}
 	whole := appendData(appendApplied(nil, applied), applied)
 	longer := append(slices.Clone(whole), 0)
 	for n := len(applied)*idBytes + 1; n <= len(longer); n++ {

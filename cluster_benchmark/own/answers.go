@@ -8,8 +8,8 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/brief"
-	"github.com/millrace/millrace/pipeline"
 )
 
 const (
@@ -61,7 +61,7 @@ type prefix struct {
 }
 
 // Add offers the answers of a batch. It keeps no reference to them.
-func (s *Sampler) Add(results []pipeline.Result) {
+func (s *Sampler) Add(results []contract.Result) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.skip < int64(len(results)) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Neither the position in a batch nor the time of an answer may change its chance.
@@ -15,7 +15,7 @@ func TestSampleIsUniform(t *testing.T) {
 	var s Sampler
 	for i := range 100_000 {
 		phase := []string{"early", "late"}[i/50_000]
-		s.Add([]pipeline.Result{{Data: []byte("first")}, {Data: []byte(phase)}, {Data: []byte(phase)}, {Data: []byte(strconv.Itoa(i))}})
+		s.Add([]contract.Result{{Data: []byte("first")}, {Data: []byte(phase)}, {Data: []byte(phase)}, {Data: []byte(strconv.Itoa(i))}})
 	}
 	a := s.Take()
 	if a.Sampled != sampleSize || len(a.Commonest) != commonestMax {
@@ -38,7 +38,7 @@ func TestAnswersBecomeShortText(t *testing.T) {
 		"a" + strings.Repeat("é", 1<<20): "a" + strings.Repeat("é", 29) + "...",
 	} {
 		buffer := []byte(data)
-		s.Add([]pipeline.Result{{Data: buffer}, {Data: buffer}})
+		s.Add([]contract.Result{{Data: buffer}, {Data: buffer}})
 		clear(buffer)
 		if got := s.Take().Commonest; !slices.Equal(got, []Answer{{want, 2}}) {
 			t.Errorf("%+v, want %q twice", got, want)

@@ -8,14 +8,14 @@ import (
 	"runtime"
 	"strings"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/brief"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Workload has the fields that package workload documents.
 type Workload struct {
 	Name     string
-	New      func(dir string) (pipeline.StateMachine, error)
+	New      func(dir string) (contract.StateMachine, error)
 	Commands iter.Seq[[]byte]
 }
 
@@ -51,7 +51,7 @@ func Registered() (Workload, error) {
 }
 
 // Open returns a new state machine with its files in dir.
-func (w Workload) Open(dir string) (sm pipeline.StateMachine, err error) {
+func (w Workload) Open(dir string) (sm contract.StateMachine, err error) {
 	err = Call(w.Name, "New", func() (err error) {
 		if sm, err = w.New(dir); sm == nil && err == nil {
 			return errors.New("returned nil, want a state machine")

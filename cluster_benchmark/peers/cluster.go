@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Node is a node of a library.
@@ -99,7 +98,7 @@ var ErrNoState = errors.New("the state machine takes no state of another node")
 type Machine struct {
 	*safety.Machine
 	batches, writes atomic.Uint64
-	next            []pipeline.Entry
+	next            []codec.Entry
 }
 
 // NewMachine returns the machine of a group, counted from 0.
@@ -121,7 +120,7 @@ func LogID(term, index uint64) codec.LogID {
 
 // Add adds a committed write to the next batch.
 func (m *Machine) Add(term, index uint64, data []byte) {
-	m.next = append(m.next, pipeline.Entry{ID: LogID(term, index), Kind: codec.EntryNormal, Data: data})
+	m.next = append(m.next, codec.Entry{ID: LogID(term, index), Kind: codec.EntryNormal, Data: data})
 }
 
 // Flush applies the batch.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 const (
@@ -28,10 +28,10 @@ type Futures[F any] struct {
 	// FinishUnless, if set before the first write, is finish for a caller that leaves when done is
 	// closed. It then returns [ErrLeft] and keeps the future. Without it, each write with a
 	// deadline costs a goroutine.
-	FinishUnless func(future F, done <-chan struct{}) (pipeline.Result, error)
+	FinishUnless func(future F, done <-chan struct{}) (contract.Result, error)
 
 	begin   func(data []byte, timeout time.Duration) (F, error)
-	finish  func(F) (pipeline.Result, error)
+	finish  func(F) (contract.Result, error)
 	closed  atomic.Bool
 	pending atomic.Int64  // writes without an answer
 	room    chan struct{} // a token for each answer that somebody waits for
@@ -41,13 +41,13 @@ type Futures[F any] struct {
 // waiting is an asynchronous write without a result yet.
 type waiting[F any] struct {
 	future F
-	answer func(pipeline.Result, error)
+	answer func(contract.Result, error)
 }
 
 // NewFutures returns the writes of a node. begin proposes one, with the time that its caller has
-// left, or 0 without a deadline. An error means that nothing was proposed, and [pipeline.ErrBusy]
+// left, or 0 without a deadline. An error means that nothing was proposed, and [contract.ErrBusy]
 // that there is no room yet. finish waits for the result.
-func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error), finish func(F) (pipeline.Result, error)) *Futures[F] {
+func NewFutures[F any](begin func(data []byte, timeout time.Duration) (F, error), finish func(F) (contract.Result, error)) *Futures[F] {
 	f := &Futures[F]{begin: begin, finish: finish, room: make(chan struct{}), waiting: make(chan waiting[F], asyncMax)}
 	// Goroutine: answers asynchronous writes; ended by Close.
 	go func() { // in the order in which the library accepted them
@@ -68,12 +68,12 @@ func (f *Futures[F]) propose(ctx context.Context, data []byte, waits bool) (futu
 	}
 	for {
 		if err = ctx.Err(); f.closed.Load() {
-			err = pipeline.ErrStopped
+			err = contract.ErrStopped
 		}
 		if err == nil {
 			future, err = f.begin(data, timeout)
 		}
-		if !waits || timeout > 0 || !errors.Is(err, pipeline.ErrBusy) {
+		if !waits || timeout > 0 || !errors.Is(err, contract.ErrBusy) {
 			break
 		}
 		select {
@@ -88,7 +88,7 @@ func (f *Futures[F]) propose(ctx context.Context, data []byte, waits bool) (futu
 	return future, err
 }
 
-func (f *Futures[F]) await(future F) (pipeline.Result, error) {
+func (f *Futures[F]) await(future F) (contract.Result, error) {
 	defer f.answered()
 	return f.finish(future)
 }
@@ -104,10 +104,10 @@ func (f *Futures[F]) answered() {
 
 // Propose writes data and waits for the result. Once the library has accepted the write, only a
 // context with a deadline ends the wait, with an unknown outcome.
-func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
+func (f *Futures[F]) Propose(ctx context.Context, data []byte) (contract.Result, error) {
 	future, err := f.propose(ctx, data, true)
 	if err != nil {
-		return pipeline.Result{}, err
+		return contract.Result{}, err
 	}
 	if _, ok := ctx.Deadline(); ok {
 		return f.awaitUntil(ctx, future)
@@ -116,14 +116,14 @@ func (f *Futures[F]) Propose(ctx context.Context, data []byte) (pipeline.Result,
 }
 
 // awaitUntil is await for a caller that leaves when ctx ends.
-func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result, error) {
+func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (contract.Result, error) {
 	if f.FinishUnless != nil {
 		if result, err := f.FinishUnless(future, ctx.Done()); err != ErrLeft {
 			f.answered()
 			return result, err
 		}
 	}
-	var result pipeline.Result
+	var result contract.Result
 	var err error
 	done := make(chan struct{})
 	// Goroutine: waits for a future, which takes no context; ends with the library's answer, which
@@ -136,21 +136,21 @@ func (f *Futures[F]) awaitUntil(ctx context.Context, future F) (pipeline.Result,
 	case <-done:
 		return result, err
 	case <-ctx.Done():
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: ctx.Err()}
+		return contract.Result{}, &contract.UnknownError{Cause: ctx.Err()}
 	}
 }
 
 // ProposeAsync writes data and passes the result to answer on another goroutine.
-func (f *Futures[F]) ProposeAsync(data []byte, answer func(pipeline.Result, error)) error {
+func (f *Futures[F]) ProposeAsync(data []byte, answer func(contract.Result, error)) error {
 	return f.proposeAsync(data, answer, true)
 }
 
 // ProposeIfRoom implements [load.Waiter].
-func (f *Futures[F]) ProposeIfRoom(data []byte, answer func(pipeline.Result, error)) error {
+func (f *Futures[F]) ProposeIfRoom(data []byte, answer func(contract.Result, error)) error {
 	return f.proposeAsync(data, answer, false)
 }
 
-func (f *Futures[F]) proposeAsync(data []byte, answer func(pipeline.Result, error), waits bool) error {
+func (f *Futures[F]) proposeAsync(data []byte, answer func(contract.Result, error), waits bool) error {
 	future, err := f.propose(context.Background(), data, waits)
 	if err == nil {
 		f.waiting <- waiting[F]{future, answer}
@@ -159,7 +159,7 @@ func (f *Futures[F]) proposeAsync(data []byte, answer func(pipeline.Result, erro
 }
 
 // ProposeBatch writes several entries and waits for all of them.
-func (f *Futures[F]) ProposeBatch(ctx context.Context, datas [][]byte) ([]pipeline.Result, error) {
+func (f *Futures[F]) ProposeBatch(ctx context.Context, datas [][]byte) ([]contract.Result, error) {
 	futures := make([]F, 0, len(datas))
 	var failure error
 	for _, data := range datas {
@@ -170,14 +170,14 @@ func (f *Futures[F]) ProposeBatch(ctx context.Context, datas [][]byte) ([]pipeli
 		}
 		futures = append(futures, future)
 	}
-	results := make([]pipeline.Result, len(datas))
+	results := make([]contract.Result, len(datas))
 	for i, future := range futures {
 		var err error
 		results[i], err = f.await(future)
 		failure = cmp.Or(failure, err)
 	}
 	if failure != nil && len(futures) > 0 {
-		return nil, &pipeline.UnknownError{Cause: failure} // some writes may have been committed
+		return nil, &contract.UnknownError{Cause: failure} // some writes may have been committed
 	}
 	return results, failure
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // history is what happened in a run, before it is told to books and machines: tests break it in
@@ -15,7 +15,7 @@ type history struct {
 	payload int
 	books   []*Book
 	// logs are the entries given to each replica.
-	logs [3][]pipeline.Entry
+	logs [3][]codec.Entry
 	next codec.Index
 	// unfinished says why not every replica could apply everything.
 	unfinished []string
@@ -55,7 +55,7 @@ func (h *history) put(client int, f fate) {
 	if f.applied {
 		h.next++
 		for i := range h.logs {
-			h.logs[i] = append(h.logs[i], pipeline.Entry{ID: id, Kind: codec.EntryNormal, Data: slices.Clone(data)})
+			h.logs[i] = append(h.logs[i], codec.Entry{ID: id, Kind: codec.EntryNormal, Data: slices.Clone(data)})
 		}
 	}
 	switch {
@@ -74,7 +74,7 @@ func (h *history) check() Verdict {
 		m := NewMachine(clients, h.payload)
 		for len(log) > 0 { // in batches of up to 3
 			n := min(3, len(log))
-			if err := m.Apply(log[:n], make([]pipeline.Result, n)); err != nil {
+			if err := m.Apply(log[:n], make([]contract.Result, n)); err != nil {
 				panic(err)
 			}
 			log = log[n:]
@@ -118,7 +118,7 @@ func TestGoodHistories(t *testing.T) {
 // breaking is one way to break the log of one replica, or of all.
 type breaking struct {
 	name  string
-	apply func(log []pipeline.Entry) []pipeline.Entry
+	apply func(log []codec.Entry) []codec.Entry
 	// everywhere: what is found when all replicas are broken the same way; empty where that can't
 	// be told.
 	everywhere string
@@ -131,42 +131,42 @@ type breaking struct {
 var breakings = []breaking{
 	{
 		"an entry is lost",
-		func(log []pipeline.Entry) []pipeline.Entry { return slices.Delete(log, 7, 8) },
+		func(log []codec.Entry) []codec.Entry { return slices.Delete(log, 7, 8) },
 		"was acknowledged and is not applied", "but 20 acknowledged", "but 20 acknowledged",
 	}, {
 		"the last entry is lost",
-		func(log []pipeline.Entry) []pipeline.Entry { return log[:19] },
+		func(log []codec.Entry) []codec.Entry { return log[:19] },
 		"was acknowledged and is not applied", "but 20 acknowledged", "up to index",
 	}, {
 		"an entry is applied twice",
-		func(log []pipeline.Entry) []pipeline.Entry { return slices.Insert(log, 7, log[6]) },
+		func(log []codec.Entry) []codec.Entry { return slices.Insert(log, 7, log[6]) },
 		"applied after index", "applied after index", "applied after index",
 	}, {
 		"a put stands in the log twice, another is lost",
-		func(log []pipeline.Entry) []pipeline.Entry { log[8].Data = log[6].Data; return log },
+		func(log []codec.Entry) []codec.Entry { log[8].Data = log[6].Data; return log },
 		"applied again", "", "applied again",
 	}, {
 		"two puts change places",
-		func(log []pipeline.Entry) []pipeline.Entry {
+		func(log []codec.Entry) []codec.Entry {
 			log[3].Data, log[4].Data = log[4].Data, log[3].Data
 			return log
 		},
 		"the log ids of the 20 answers are not those", "", "has hash",
 	}, {
 		"an entry is of another term",
-		func(log []pipeline.Entry) []pipeline.Entry { log[5].ID.Leader.Term++; return log },
+		func(log []codec.Entry) []codec.Entry { log[5].ID.Leader.Term++; return log },
 		"the log ids of the 20 answers are not those", "the log ids of the 20 answers are not those", "has hash",
 	}, {
 		"an entry is of another node's leadership",
-		func(log []pipeline.Entry) []pipeline.Entry { log[5].ID.Leader.Node++; return log },
+		func(log []codec.Entry) []codec.Entry { log[5].ID.Leader.Node++; return log },
 		"the log ids of the 20 answers are not those", "the log ids of the 20 answers are not those", "has hash",
 	}, {
 		"entries are out of order",
-		func(log []pipeline.Entry) []pipeline.Entry { log[3], log[4] = log[4], log[3]; return log },
+		func(log []codec.Entry) []codec.Entry { log[3], log[4] = log[4], log[3]; return log },
 		"applied after index", "applied after index", "applied after index",
 	}, {
 		"a byte behind the identity is altered",
-		func(log []pipeline.Entry) []pipeline.Entry {
+		func(log []codec.Entry) []codec.Entry {
 			if n := len(log[5].Data); n > 0 {
 				log[5].Data[n-1] ^= 1
 			}
@@ -175,7 +175,7 @@ var breakings = []breaking{
 		"", "", "has hash",
 	}, {
 		"an entry nobody put",
-		func(log []pipeline.Entry) []pipeline.Entry {
+		func(log []codec.Entry) []codec.Entry {
 			extra := log[len(log)-1]
 			extra.ID.Index++
 			extra.Data = slices.Clone(extra.Data)
@@ -187,7 +187,7 @@ var breakings = []breaking{
 		"was never issued", "but only 20 acknowledged and 0 unknown", "but only 20 acknowledged and 0 unknown",
 	}, {
 		"an entry of a client that does not exist",
-		func(log []pipeline.Entry) []pipeline.Entry {
+		func(log []codec.Entry) []codec.Entry {
 			if len(log[5].Data) >= IdentityBytes {
 				PutIdentity(log[5].Data, 99, 0)
 			}
@@ -196,7 +196,7 @@ var breakings = []breaking{
 		"is of client 99, want below 2", "", "is of client 99, want below 2",
 	}, {
 		"a payload is cut short",
-		func(log []pipeline.Entry) []pipeline.Entry {
+		func(log []codec.Entry) []codec.Entry {
 			log[5].Data = log[5].Data[:min(len(log[5].Data), 3)]
 			return log
 		},
@@ -363,7 +363,7 @@ func BenchmarkApply(b *testing.B) {
 	for _, payload := range []int{0, 128} {
 		b.Run(map[int]string{0: "empty", 128: "128B"}[payload], func(b *testing.B) {
 			m := NewMachine(1, payload)
-			entries := make([]pipeline.Entry, 1000)
+			entries := make([]codec.Entry, 1000)
 			for i := range entries {
 				entries[i].Data = make([]byte, payload)
 			}

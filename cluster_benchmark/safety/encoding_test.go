@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestMachineTravels: a machine that was restored from a snapshot, ballast or not, is taken by
@@ -14,8 +14,8 @@ func TestMachineTravels(t *testing.T) {
 	m, book, data := NewMachine(0, 0), NewBook(2, 16), make([]byte, 16)
 	run := Run{1, 2, 3}
 	apply := func(index codec.Index, data []byte) {
-		entry := pipeline.Entry{ID: codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: index}, Data: data}
-		if err := m.Apply([]pipeline.Entry{entry}, make([]pipeline.Result, 1)); err != nil {
+		entry := codec.Entry{ID: codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: index}, Data: data}
+		if err := m.Apply([]codec.Entry{entry}, make([]contract.Result, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestCheckWithoutAReplica(t *testing.T) {
 	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: 5}
 	book.Acknowledge(book.Issue(data), id)
 	whole, empty := NewMachine(1, 16), NewMachine(1, 16)
-	if err := whole.Apply([]pipeline.Entry{{ID: id, Data: data}}, make([]pipeline.Result, 1)); err != nil {
+	if err := whole.Apply([]codec.Entry{{ID: id, Data: data}}, make([]contract.Result, 1)); err != nil {
 		t.Fatal(err)
 	}
 	v := Check([]*Book{&book}, []*Machine{whole, nil, whole}, nil)

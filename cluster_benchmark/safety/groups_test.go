@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // TestGroups: each group is checked by itself. Log ids repeat between groups, so that entries in
@@ -15,20 +14,20 @@ func TestGroups(t *testing.T) {
 	const groups, nodes, clients, puts = 3, 2, 7, 4
 	for _, c := range []struct {
 		name  string
-		spoil func(logs [][]pipeline.Entry) // of the first node, by group
+		spoil func(logs [][]codec.Entry) // of the first node, by group
 		want  string
 	}{
-		{"good", func([][]pipeline.Entry) {}, ""},
-		{"two groups exchanged", func(logs [][]pipeline.Entry) { logs[1], logs[2] = logs[2], logs[1] }, "group 2: node 1: entry T1-N1-1 is of client 2, which writes to group 3"},
-		{"one lost", func(logs [][]pipeline.Entry) { logs[2] = logs[2][:len(logs[2])-1] }, "group 3: node 1: 7 entries applied, but 8 acknowledged"},
-		{"one repeated", func(logs [][]pipeline.Entry) {
+		{"good", func([][]codec.Entry) {}, ""},
+		{"two groups exchanged", func(logs [][]codec.Entry) { logs[1], logs[2] = logs[2], logs[1] }, "group 2: node 1: entry T1-N1-1 is of client 2, which writes to group 3"},
+		{"one lost", func(logs [][]codec.Entry) { logs[2] = logs[2][:len(logs[2])-1] }, "group 3: node 1: 7 entries applied, but 8 acknowledged"},
+		{"one repeated", func(logs [][]codec.Entry) {
 			again := logs[0][len(logs[0])-1]
 			again.ID.Index++
 			logs[0] = append(logs[0], again)
 		}, "group 1: node 1: put 3 of client 6 applied again, at "},
 	} {
 		var books []*Book
-		logs := make([][]pipeline.Entry, groups)
+		logs := make([][]codec.Entry, groups)
 		for client := range clients {
 			book := NewBook(client, 16)
 			books = append(books, &book)
@@ -38,7 +37,7 @@ func TestGroups(t *testing.T) {
 				serial := book.Issue(data)
 				id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: codec.Index(len(logs[group]) + 1)}
 				book.Acknowledge(serial, id)
-				logs[group] = append(logs[group], pipeline.Entry{ID: id, Data: data})
+				logs[group] = append(logs[group], codec.Entry{ID: id, Data: data})
 			}
 		}
 		replicas := make([][]*Machine, groups)
@@ -78,7 +77,7 @@ func TestGroupsWithoutClients(t *testing.T) {
 	data := make([]byte, 16)
 	id := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: 1}
 	book.Acknowledge(book.Issue(data), id)
-	if err := busy.Apply([]pipeline.Entry{{ID: id, Data: data}}, nil); err != nil {
+	if err := busy.Apply([]codec.Entry{{ID: id, Data: data}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if v := Check([]*Book{&book}, groups, nil); !v.OK {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Append is an append to the list, of the value that [Recorder.Next] returned.
@@ -137,7 +136,7 @@ func newListMachine(node uint64, list []uint64, books []*Book) *Machine {
 	data := make([]byte, IdentityBytes)
 	for i, value := range list {
 		PutIdentity(data, value>>32, value&math.MaxUint32)
-		m.apply(&pipeline.Entry{ID: codec.LogID{Index: codec.Index(i + 1)}, Data: data})
+		m.apply(&codec.Entry{ID: codec.LogID{Index: codec.Index(i + 1)}, Data: data})
 	}
 	return m
 }

@@ -6,14 +6,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // applyBatches applies entries in batches of a size and returns how long that took.
 func applyBatches(m *Machine, entries, size int) time.Duration {
 	begun := time.Now()
 	for range entries / size {
-		batch := make([]pipeline.Entry, size)
+		batch := make([]codec.Entry, size)
 		for i := range batch {
 			batch[i].ID.Index = m.Last() + codec.Index(i+1)
 		}

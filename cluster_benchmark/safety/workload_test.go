@@ -8,21 +8,21 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // echo appends commands to a text, and answers each with itself.
 type echo struct{ text []byte }
 
-func (e *echo) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (e *echo) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, entry := range entries {
 		e.text, results[i].Data = append(e.text, entry.Data...), bytes.Clone(entry.Data)
 	}
 	return nil
 }
 
-func (e *echo) Snapshot() (pipeline.SnapshotSource, error) {
-	return io.NopCloser(bytes.NewReader(e.text)).(pipeline.SnapshotSource), nil
+func (e *echo) Snapshot() (contract.SnapshotSource, error) {
+	return io.NopCloser(bytes.NewReader(e.text)).(contract.SnapshotSource), nil
 }
 
 func (e *echo) Restore(r io.Reader) (err error) {
@@ -37,16 +37,16 @@ func (*echo) EstimateStateBytes() int64                         { return 7 }
 
 func TestWorkloadSeesOnlyItsOwnBytes(t *testing.T) {
 	for _, commands := range [][]string{{"", "a", "bc"}, {"a", "", "bc"}, {"a", "bc", ""}} { // "" begins the run
-		var entries []pipeline.Entry
+		var entries []codec.Entry
 		for i, command := range commands {
-			e := pipeline.Entry{ID: codec.LogID{Index: codec.Index(i + 1)}, Data: append(make([]byte, IdentityBytes), command...)}
+			e := codec.Entry{ID: codec.LogID{Index: codec.Index(i + 1)}, Data: append(make([]byte, IdentityBytes), command...)}
 			if command == "" {
 				e.Data = Begin(Run{1}, 1, IdentityBytes)
 			}
 			entries = append(entries, e)
 		}
-		record, results := NewMachine(1, IdentityBytes), make([]pipeline.Result, len(entries))
-		sm := record.Around("echo", &echo{}).(pipeline.Snapshotter)
+		record, results := NewMachine(1, IdentityBytes), make([]contract.Result, len(entries))
+		sm := record.Around("echo", &echo{}).(contract.Snapshotter)
 		if err := sm.Apply(entries, results); err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestWorkloadSeesOnlyItsOwnBytes(t *testing.T) {
 			t.Fatalf("counted %d of %d bytes: %v", n, file.Len(), err)
 		}
 		other, state := NewMachine(0, 0), &echo{}
-		err = other.Around("echo", state).(pipeline.Snapshotter).Restore(&file)
+		err = other.Around("echo", state).(contract.Snapshotter).Restore(&file)
 		if err != nil || string(state.text) != "abc" || other.run != (Run{1}) || other.hash != record.hash {
 			t.Errorf("%q: restored %q and %+v: %v", commands, state.text, other.state, err)
 		}
@@ -77,7 +77,7 @@ type stalling struct {
 	spend func(time.Duration)
 }
 
-func (s *stalling) Snapshot() (pipeline.SnapshotSource, error) {
+func (s *stalling) Snapshot() (contract.SnapshotSource, error) {
 	s.spend(time.Second)
 	return s.echo.Snapshot()
 }
@@ -108,21 +108,21 @@ func TestOnlyCallsThatHoldUpApplyAreTimed(t *testing.T) {
 }
 
 func TestWorkloadKeepsItsOptionalInterfaces(t *testing.T) {
-	has := func(sm pipeline.StateMachine) (is [3]bool) {
-		_, is[0] = sm.(pipeline.Snapshotter)
-		_, is[1] = sm.(pipeline.OnDisk)
-		_, is[2] = sm.(pipeline.BackgroundSyncer)
+	has := func(sm contract.StateMachine) (is [3]bool) {
+		_, is[0] = sm.(contract.Snapshotter)
+		_, is[1] = sm.(contract.OnDisk)
+		_, is[2] = sm.(contract.BackgroundSyncer)
 		return is
 	}
 	e := &echo{}
-	for _, sm := range []pipeline.StateMachine{struct{ pipeline.StateMachine }{e}, struct{ pipeline.Snapshotter }{e}, struct{ pipeline.OnDisk }{e}, e} {
+	for _, sm := range []contract.StateMachine{struct{ contract.StateMachine }{e}, struct{ contract.Snapshotter }{e}, struct{ contract.OnDisk }{e}, e} {
 		if got := has(NewMachine(0, 0).Around("echo", sm)); got != has(sm) {
 			t.Errorf("%T has %v, want %v", sm, got, has(sm))
 		}
 	}
 	sm := NewMachine(0, 0).Around("echo", e).(checkedSyncer)
-	begin := pipeline.Entry{ID: codec.LogID{Index: 3}, Data: Begin(Run{}, 1, IdentityBytes)}
-	if err := sm.Apply([]pipeline.Entry{begin}, make([]pipeline.Result, 1)); err != nil || sm.EstimateStateBytes() != 7 {
+	begin := codec.Entry{ID: codec.LogID{Index: 3}, Data: Begin(Run{}, 1, IdentityBytes)}
+	if err := sm.Apply([]codec.Entry{begin}, make([]contract.Result, 1)); err != nil || sm.EstimateStateBytes() != 7 {
 		t.Fatalf("%v, estimate %d", err, sm.EstimateStateBytes())
 	}
 	wait, _ := sm.StartSync()

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
@@ -53,7 +54,7 @@ type ceiling struct {
 
 	// Owner: the goroutine that takes.
 	failure error // the first one of commit; nothing is committed after it
-	results []pipeline.Result
+	results []contract.Result
 }
 
 func newCeiling() (*ceiling, error) {
@@ -115,7 +116,7 @@ func (c *ceiling) answer(b *pipeline.Batch) {
 		return
 	}
 	for len(c.results) < b.Entries() {
-		c.results = append(c.results, pipeline.Result{})
+		c.results = append(c.results, contract.Result{})
 	}
 	b.Answer(c.results[:b.Entries()])
 }
@@ -125,7 +126,7 @@ func (c *ceiling) Proposer() (load.Proposer, error) { return c.intake, nil }
 
 // Close answers all waiting writes and ends all goroutines.
 func (c *ceiling) Close() error {
-	c.intake.Close(pipeline.ErrStopped)
+	c.intake.Close(contract.ErrStopped)
 	c.closing.Store(true)
 	select {
 	case c.ready <- struct{}{}:

@@ -14,10 +14,10 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/load"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/leaks"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -148,7 +148,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 			wg.Go(func() {
 				for {
 					if _, err := p.Propose(context.Background(), []byte("x")); err != nil {
-						if !errors.Is(err, pipeline.ErrStopped) {
+						if !errors.Is(err, contract.ErrStopped) {
 							t.Errorf("%s: %v, want ErrStopped", name, err)
 						}
 						return

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/cluster_benchmark/load"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // wake answers each write with the cheapest queue and wake-up that an ordinary Go program has: a
@@ -20,7 +20,7 @@ type wake struct {
 	_ [64]byte // what clients only read lies on no cache line that each of them writes
 	// mu guards the fields below. It is the queue itself, held for an append.
 	mu      sync.Mutex
-	waiting []func(pipeline.Result, error)
+	waiting []func(contract.Result, error)
 	puts    int  // of waiting
 	called  bool // a token was put into ready since something was taken
 	closed  bool
@@ -35,7 +35,7 @@ func openWake() *wake {
 
 func (w *wake) run() {
 	defer close(w.done)
-	var taken []func(pipeline.Result, error)
+	var taken []func(contract.Result, error)
 	for last := false; !last; {
 		<-w.ready
 		if len(taken) > 1 {
@@ -49,7 +49,7 @@ func (w *wake) run() {
 		w.puts, w.called, last = 0, false, w.closed
 		w.mu.Unlock()
 		for _, answer := range taken {
-			answer(pipeline.Result{}, nil)
+			answer(contract.Result{}, nil)
 		}
 	}
 }
@@ -78,12 +78,12 @@ func (w *wake) call() {
 	}
 }
 
-// put queues writes, which are answered with one call. After [pipeline.ErrStopped] there is none.
-func (w *wake) put(puts int, answer func(pipeline.Result, error)) error {
+// put queues writes, which are answered with one call. After [contract.ErrStopped] there is none.
+func (w *wake) put(puts int, answer func(contract.Result, error)) error {
 	w.lock()
 	if w.closed {
 		w.mu.Unlock()
-		return pipeline.ErrStopped
+		return contract.ErrStopped
 	}
 	w.puts += puts
 	w.waiting = append(w.waiting, answer)
@@ -103,7 +103,7 @@ func (w *wake) Close() error {
 // Proposer returns a new seat, which its client keeps.
 func (w *wake) Proposer() (load.Proposer, error) {
 	s := &seat{queue: w, woken: make(chan struct{}, 1)}
-	s.wake = func(pipeline.Result, error) { s.woken <- struct{}{} }
+	s.wake = func(contract.Result, error) { s.woken <- struct{}{} }
 	return s, nil
 }
 
@@ -111,33 +111,33 @@ func (w *wake) Proposer() (load.Proposer, error) {
 // the answer always comes.
 type seat struct {
 	queue   *wake
-	wake    func(pipeline.Result, error)
+	wake    func(contract.Result, error)
 	woken   chan struct{} // capacity 1
-	results []pipeline.Result
+	results []contract.Result
 }
 
 // Propose implements [load.Proposer].
-func (s *seat) Propose(context.Context, []byte) (pipeline.Result, error) {
+func (s *seat) Propose(context.Context, []byte) (contract.Result, error) {
 	err := s.queue.put(1, s.wake)
 	if err == nil {
 		<-s.woken
 	}
-	return pipeline.Result{}, err
+	return contract.Result{}, err
 }
 
 // ProposeBatch implements [load.Proposer]. The results are valid until the next call.
-func (s *seat) ProposeBatch(_ context.Context, datas [][]byte) ([]pipeline.Result, error) {
+func (s *seat) ProposeBatch(_ context.Context, datas [][]byte) ([]contract.Result, error) {
 	if err := s.queue.put(len(datas), s.wake); err != nil {
 		return nil, err
 	}
 	<-s.woken
 	if len(s.results) != len(datas) {
-		s.results = make([]pipeline.Result, len(datas))
+		s.results = make([]contract.Result, len(datas))
 	}
 	return s.results, nil
 }
 
 // ProposeAsync implements [load.Proposer].
-func (s *seat) ProposeAsync(_ []byte, fn func(pipeline.Result, error)) error {
+func (s *seat) ProposeAsync(_ []byte, fn func(contract.Result, error)) error {
 	return s.queue.put(1, fn)
 }

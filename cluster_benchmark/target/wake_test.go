@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestWakeCountsEveryPut: whatever the call, each put is answered once and counted once.
@@ -22,7 +22,7 @@ func TestWakeCountsEveryPut(t *testing.T) {
 		clients.Go(func() {
 			for n := range 50 {
 				answers.Add(1)
-				if err := p.ProposeAsync(nil, func(_ pipeline.Result, err error) {
+				if err := p.ProposeAsync(nil, func(_ contract.Result, err error) {
 					if err != nil {
 						t.Errorf("an answer of %v", err)
 					}
@@ -55,13 +55,13 @@ func TestWakeEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	held, release := make(chan struct{}), make(chan struct{})
-	if err := p.ProposeAsync(nil, func(pipeline.Result, error) { close(held); <-release }); err != nil {
+	if err := p.ProposeAsync(nil, func(contract.Result, error) { close(held); <-release }); err != nil {
 		t.Fatal(err)
 	}
 	<-held
 	var answered atomic.Int32
 	for range 10 {
-		if err := p.ProposeAsync(nil, func(pipeline.Result, error) { answered.Add(1) }); err != nil {
+		if err := p.ProposeAsync(nil, func(contract.Result, error) { answered.Add(1) }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -72,14 +72,14 @@ func TestWakeEnds(t *testing.T) {
 	if c := target.Counters(); answered.Load() != 10 || c.Entries != 11 {
 		t.Errorf("%d of 10 puts were answered, %d of 11 counted", answered.Load(), c.Entries)
 	}
-	if _, err := p.Propose(t.Context(), nil); !errors.Is(err, pipeline.ErrStopped) {
+	if _, err := p.Propose(t.Context(), nil); !errors.Is(err, contract.ErrStopped) {
 		t.Errorf("propose after close: %v, want ErrStopped", err)
 	}
-	if _, err := p.ProposeBatch(t.Context(), make([][]byte, 2)); !errors.Is(err, pipeline.ErrStopped) {
+	if _, err := p.ProposeBatch(t.Context(), make([][]byte, 2)); !errors.Is(err, contract.ErrStopped) {
 		t.Errorf("a batch after close: %v, want ErrStopped", err)
 	}
-	never := func(pipeline.Result, error) { t.Error("a refused put was answered") }
-	if err := p.ProposeAsync(nil, never); !errors.Is(err, pipeline.ErrStopped) {
+	never := func(contract.Result, error) { t.Error("a refused put was answered") }
+	if err := p.ProposeAsync(nil, never); !errors.Is(err, contract.ErrStopped) {
 		t.Errorf("an asynchronous put after close: %v, want ErrStopped", err)
 	}
 }

@@ -52,8 +52,6 @@ var (
 	ErrMayNotCampaign = errors.New("can't campaign")
 	// ErrNoLeaderToForget: this node leads, campaigns, or follows no leader.
 	ErrNoLeaderToForget = errors.New("no leader to forget")
-	// ErrNotMember: the named node does not belong to the group.
-	ErrNotMember = errors.New("not a member")
 	// ErrLeaseReads: the leader may be answering reads under the lease that the request would
 	// break.
 	ErrLeaseReads = errors.New("the leader's lease may be in use for reads")

@@ -1,6 +1,9 @@
 package consensus
 
-import "github.com/millrace/millrace/codec"
+import (
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
+)
 
 // Replication starts with an empty append, the probe. An acknowledgement gives the match, after
 // which frames stream within the window. A conflict carries a hint: the follower's greatest entry
@@ -123,7 +126,7 @@ func (p *progress) resetMatch() {
 func (c *Core) allowReversion(in *Input) {
 	p := c.peer(in.Peer)
 	if p == nil {
-		c.refuse(ErrNotMember)
+		c.refuse(contract.ErrNotMember)
 		return
 	}
 	p.mayRevert = true

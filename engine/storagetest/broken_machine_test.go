@@ -7,7 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // brokenMachines lists bugs, each with the case that must find it.
@@ -140,8 +141,8 @@ func TestBrokenMachines(t *testing.T) {
 func TestErrorsOfWhatIsTested(t *testing.T) {
 	broken := errors.New("broken")
 	for name, change := range map[string]func(p *MachinePlace){
-		"Open":  func(p *MachinePlace) { p.Open = func() (pipeline.StateMachine, error) { return nil, broken } },
-		"Close": func(p *MachinePlace) { p.Close = func(pipeline.StateMachine) error { return broken } },
+		"Open":  func(p *MachinePlace) { p.Open = func() (contract.StateMachine, error) { return nil, broken } },
+		"Close": func(p *MachinePlace) { p.Close = func(contract.StateMachine) error { return broken } },
 		"nil":   func(p *MachinePlace) { p.Open = nil },
 	} {
 		c := toyMachineConfig("", toyOnDisk)
@@ -153,7 +154,7 @@ func TestErrorsOfWhatIsTested(t *testing.T) {
 		}
 	}
 	for name, place := range map[string]LogPlace{
-		"Open":   {Open: func() (pipeline.Log, error) { return nil, broken }},
+		"Open":   {Open: func() (contract.Log, error) { return nil, broken }},
 		"nil":    {},
 		"Repair": {Open: newToyDisk("", false).open, Fail: func() {}},
 	} {
@@ -170,12 +171,12 @@ type lockingMachine struct {
 	open sync.WaitGroup
 }
 
-func (m *lockingMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (m *lockingMachine) Apply(entries []codec.Entry, results []contract.Result) error {
 	m.open.Wait()
 	return m.toyMachine.Apply(entries, results)
 }
 
-func (m *lockingMachine) Snapshot() (pipeline.SnapshotSource, error) {
+func (m *lockingMachine) Snapshot() (contract.SnapshotSource, error) {
 	m.open.Add(1)
 	return m.toyMachine.Snapshot()
 }
@@ -185,7 +186,7 @@ func TestBlockedMethodIsNamed(t *testing.T) {
 		m := &lockingMachine{toyMachine: new(toyMachine)}
 		c := toyMachineConfig("", toyPlain)
 		c.New = func(testing.TB) MachinePlace {
-			return MachinePlace{Open: func() (pipeline.StateMachine, error) { return m, nil }}
+			return MachinePlace{Open: func() (contract.StateMachine, error) { return m, nil }}
 		}
 		var blocked string
 		problems, _ := attempt(t, func(t testing.TB) string {

@@ -6,15 +6,16 @@ import (
 	"io"
 	"testing"
 
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/storagetest"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // sum is a state machine that adds up bytes and answers with the sum so far. A program uses
 // engine.StateMachine, engine.Entry and so on, which are the same types.
 type sum uint64
 
-func (s *sum) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (s *sum) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		*s += sum(e.Data[0])
 		results[i].Data = fmt.Append(nil, *s)
@@ -22,7 +23,7 @@ func (s *sum) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
 	return nil
 }
 
-func (s *sum) Snapshot() (pipeline.SnapshotSource, error) { return captured(*s), nil }
+func (s *sum) Snapshot() (contract.SnapshotSource, error) { return captured(*s), nil }
 
 func (s *sum) Restore(r io.Reader) error {
 	b, err := io.ReadAll(r)
@@ -49,10 +50,10 @@ func (c captured) Close() error { return nil }
 func TestSum(t *testing.T) {
 	storagetest.StateMachine(t, storagetest.MachineConfig{
 		New: func(testing.TB) storagetest.MachinePlace {
-			return storagetest.MachinePlace{Open: func() (pipeline.StateMachine, error) { return new(sum), nil }}
+			return storagetest.MachinePlace{Open: func() (contract.StateMachine, error) { return new(sum), nil }}
 		},
 		Command: func(i int) []byte { return []byte{byte(i%9 + 1)} },
-		State:   func(m pipeline.StateMachine) (string, error) { return fmt.Sprint(*m.(*sum)), nil },
+		State:   func(m contract.StateMachine) (string, error) { return fmt.Sprint(*m.(*sum)), nil },
 	})
 }
 

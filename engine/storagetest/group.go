@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // reports records the calls of a group's flushed function, and any that break the contract.
@@ -63,7 +63,7 @@ func (r *reports) lastReport() (seq uint64, calls int, err error) {
 type group struct {
 	s       *logRun
 	id      codec.GroupID
-	log     pipeline.GroupLog
+	log     contract.GroupLog
 	reports *reports
 	seq     uint64
 	leader  codec.LeaderID

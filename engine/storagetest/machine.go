@@ -10,17 +10,17 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // MachinePlace is the storage of one state machine.
 type MachinePlace struct {
-	// Open creates an empty state machine. If a [pipeline.OnDisk] used this storage before, Open
+	// Open creates an empty state machine. If a [contract.OnDisk] used this storage before, Open
 	// returns one with the state that it made durable. Required.
-	Open func() (pipeline.StateMachine, error)
+	Open func() (contract.StateMachine, error)
 	// Close, if not nil, closes a state machine before the storage is opened again. If it is nil,
 	// [Simulate] closes a state machine that is an [io.Closer].
-	Close func(m pipeline.StateMachine) error
+	Close func(m contract.StateMachine) error
 	// Crash, if not nil, simulates a power cut while an on-disk state machine is open. That one is
 	// neither used nor closed afterwards, so Crash or a cleanup function must release its
 	// goroutines and files.
@@ -28,7 +28,7 @@ type MachinePlace struct {
 	// OpenOld, if not nil, is Open for an earlier version of the state machine. Only [Simulate]
 	// uses it, like [Simulation].Old. Open must be able to read what that version has stored, but
 	// not the other way round.
-	OpenOld func() (pipeline.StateMachine, error)
+	OpenOld func() (contract.StateMachine, error)
 }
 
 // MachineConfig configures [StateMachine].
@@ -41,15 +41,15 @@ type MachineConfig struct {
 	Command func(i int) []byte
 	// State returns a description of the state: equal for equal states, and different for different
 	// ones. It is called on the goroutine that calls Apply. Required.
-	State func(m pipeline.StateMachine) (string, error)
+	State func(m contract.StateMachine) (string, error)
 	// Patience is how long a method may take before the test fails with its name, and skips the
 	// remaining cases. Default [PatienceDefault].
 	Patience time.Duration
 }
 
 // StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the
-// requirements. The cases for a [pipeline.Snapshotter], a [pipeline.OnDisk], a
-// [pipeline.BackgroundSyncer] and a [pipeline.Adopter] run if it is one.
+// requirements. The cases for a [contract.Snapshotter], a [contract.OnDisk], a
+// [contract.BackgroundSyncer] and a [contract.Adopter] run if it is one.
 //
 // Entries have no Time here, and Tick is not called. [Simulate] tests state machines that use them.
 func StateMachine(t *testing.T, c MachineConfig) {
@@ -111,10 +111,10 @@ func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCa
 	s := &machineRun{TB: t, config: c, blocked: blocked}
 	defer s.caller.end()
 	l := s.instance()
-	_, snapshots := l.m.(pipeline.Snapshotter)
-	_, onDisk := l.m.(pipeline.OnDisk)
-	_, adopts := l.m.(pipeline.Adopter)
-	_, background := l.m.(pipeline.BackgroundSyncer)
+	_, snapshots := l.m.(contract.Snapshotter)
+	_, onDisk := l.m.(contract.OnDisk)
+	_, adopts := l.m.(contract.Adopter)
+	_, background := l.m.(contract.BackgroundSyncer)
 	switch {
 	case needs&needSnapshotter != 0 && !snapshots:
 		why = fmt.Sprintf("%T is not a Snapshotter", l.m)
@@ -143,7 +143,7 @@ type machineRun struct {
 	config    MachineConfig
 	instances []*instance
 	states    []string // states of the reference after 0, 1, 2 ... commands
-	reference pipeline.StateMachine
+	reference contract.StateMachine
 	idUse     *idUse // nil until [machineRun.useOfIDs] is called
 	caller    caller
 	blocked   *string // see [MachineConfig.runMachine]
@@ -170,16 +170,16 @@ func (s *machineRun) numberOf(id codec.LogID) int {
 	return 0
 }
 
-func (s *machineRun) entries(from, to int) []pipeline.Entry {
-	var out []pipeline.Entry
+func (s *machineRun) entries(from, to int) []codec.Entry {
+	var out []codec.Entry
 	for i := from; i < to; i++ {
-		out = append(out, pipeline.Entry{ID: idOf(i), Kind: codec.EntryNormal, Data: bytes.Clone(s.config.Command(i))})
+		out = append(out, codec.Entry{ID: idOf(i), Kind: codec.EntryNormal, Data: bytes.Clone(s.config.Command(i))})
 	}
 	return out
 }
 
-func resultsFor(entries []pipeline.Entry) []pipeline.Result {
-	out := make([]pipeline.Result, len(entries))
+func resultsFor(entries []codec.Entry) []contract.Result {
+	out := make([]contract.Result, len(entries))
 	for i := range entries {
 		out[i].LogID = entries[i].ID
 	}
@@ -204,7 +204,7 @@ func (s *machineRun) want(n int) string {
 	return s.states[n]
 }
 
-func (s *machineRun) stateOf(m pipeline.StateMachine) string {
+func (s *machineRun) stateOf(m contract.StateMachine) string {
 	s.Helper()
 	state, err := ask(s, "MachineConfig.State", func() (string, error) { return s.config.State(m) })
 	if err != nil {
@@ -217,7 +217,7 @@ func (s *machineRun) stateOf(m pipeline.StateMachine) string {
 type instance struct {
 	s       *machineRun
 	place   MachinePlace
-	m       pipeline.StateMachine
+	m       contract.StateMachine
 	n       int
 	answers []kept
 	adopted adopted
@@ -286,7 +286,7 @@ func (l *instance) apply(n int) {
 		for j := range e.Data {
 			e.Data[j] ^= 0xFF
 		}
-		entries[i], results[i] = pipeline.Entry{}, pipeline.Result{}
+		entries[i], results[i] = codec.Entry{}, contract.Result{}
 	}
 	l.n += n
 }
@@ -320,16 +320,16 @@ func (l *instance) check() {
 	}
 }
 
-func (l *instance) capture() pipeline.SnapshotSource {
+func (l *instance) capture() contract.SnapshotSource {
 	l.s.Helper()
-	source, err := ask(l.s, "Snapshot", l.m.(pipeline.Snapshotter).Snapshot)
+	source, err := ask(l.s, "Snapshot", l.m.(contract.Snapshotter).Snapshot)
 	if err != nil || source == nil {
 		l.s.Fatalf("Snapshot returned %v, %v", source, err)
 	}
 	return source
 }
 
-func (s *machineRun) written(source pipeline.SnapshotSource) []byte {
+func (s *machineRun) written(source contract.SnapshotSource) []byte {
 	s.Helper()
 	var buf bytes.Buffer
 	n, err := s.writeTo(source, &buf)

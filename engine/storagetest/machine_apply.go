@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing/iotest"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // commands is the default number of commands in a case.
@@ -91,7 +91,7 @@ func (w *brokenWriter) Write(p []byte) (int, error) {
 
 // startWriting starts to write a captured state on another goroutine, as a node does. The returned
 // function waits for the end.
-func (s *machineRun) startWriting(source pipeline.SnapshotSource) (written func() []byte) {
+func (s *machineRun) startWriting(source contract.SnapshotSource) (written func() []byte) {
 	s.Helper()
 	var state bytes.Buffer
 	var n int64
@@ -153,7 +153,7 @@ var snapshotCases = []machineCase{
 		second := l.capture()
 		l.applyTo(15)
 		for _, c := range []struct {
-			source pipeline.SnapshotSource
+			source contract.SnapshotSource
 			n      int
 		}{{second, 10}, {first, 5}} {
 			to := s.instance()
@@ -170,7 +170,7 @@ var snapshotCases = []machineCase{
 		l.restore(s.foreignState(5), 5)
 		l.applyTo(8)
 		for _, c := range []struct {
-			source pipeline.SnapshotSource
+			source contract.SnapshotSource
 			n      int
 		}{{first, commands}, {second, 2 * commands}} {
 			to := s.instance()

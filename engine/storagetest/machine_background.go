@@ -2,7 +2,7 @@ package storagetest
 
 import (
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // waitName stands for the function that StartSync returns, in messages.
@@ -13,7 +13,7 @@ const waitName = "the function from StartSync"
 func (l *instance) syncDuring(before, during func()) int {
 	l.s.Helper()
 	asked := l.n
-	wait, err := ask(l.s, "StartSync", l.m.(pipeline.BackgroundSyncer).StartSync)
+	wait, err := ask(l.s, "StartSync", l.m.(contract.BackgroundSyncer).StartSync)
 	if err != nil || wait == nil {
 		l.s.Fatalf("StartSync returned the error %v; want a function and no error", err)
 	}

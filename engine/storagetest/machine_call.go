@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -72,7 +73,7 @@ func (s *machineRun) await(method string, done <-chan outcome) error {
 		}
 		o = <-done
 	}
-	if failure, ok := o.aborted.(*pipeline.StateMachineError); ok {
+	if failure, ok := o.aborted.(*contract.StateMachineError); ok {
 		s.Fatalf("%s: %v\n%s", method, failure.Cause, failure.Stack)
 	} else if o.aborted != nil {
 		s.Fatal(o.aborted)
@@ -91,24 +92,24 @@ func ask[T any](s *machineRun, method string, fn func() (T, error)) (T, error) {
 	return v, err
 }
 
-func (s *machineRun) writeTo(source pipeline.SnapshotSource, w io.Writer) (int64, error) {
+func (s *machineRun) writeTo(source contract.SnapshotSource, w io.Writer) (int64, error) {
 	s.Helper()
 	return ask(s, "WriteTo", func() (int64, error) { return source.WriteTo(w) })
 }
 
-func (s *machineRun) closeSource(source pipeline.SnapshotSource) error {
+func (s *machineRun) closeSource(source contract.SnapshotSource) error {
 	s.Helper()
 	return s.call("Close of a snapshot", source.Close)
 }
 
 func (l *instance) tryRestore(r io.Reader) error {
 	l.s.Helper()
-	return l.s.call("Restore", func() error { return l.m.(pipeline.Snapshotter).Restore(r) })
+	return l.s.call("Restore", func() error { return l.m.(contract.Snapshotter).Restore(r) })
 }
 
 func (l *instance) tryAdopt(r io.Reader, at codec.LogID) error {
 	l.s.Helper()
-	return l.s.call("Adopt", func() error { return l.m.(pipeline.Adopter).Adopt(r, at) })
+	return l.s.call("Adopt", func() error { return l.m.(contract.Adopter).Adopt(r, at) })
 }
 
 // checkCount fails the case unless WriteTo returned the number of bytes that it wrote.

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -43,7 +43,7 @@ func openRegister(fsys vfs.FS) (*register, error) {
 }
 
 // Apply takes "key value" and answers with the old value.
-func (r *register) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (r *register) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		var key, value string
 		if _, err := fmt.Sscanf(string(e.Data), "%s %s", &key, &value); err != nil {
@@ -80,7 +80,7 @@ func (r *register) Sync() (codec.LogID, error) {
 	return r.content.Last, err
 }
 
-func (r *register) Snapshot() (pipeline.SnapshotSource, error) {
+func (r *register) Snapshot() (contract.SnapshotSource, error) {
 	return registerSource{r.content.Last, maps.Clone(r.content.Values)}, nil
 }
 
@@ -124,12 +124,12 @@ func TestOnDiskRegister(t *testing.T) {
 		New: func(testing.TB) MachinePlace {
 			mem, seed := vfs.NewMem(), uint64(0)
 			return MachinePlace{
-				Open:  func() (pipeline.StateMachine, error) { return openRegister(mem) },
+				Open:  func() (contract.StateMachine, error) { return openRegister(mem) },
 				Crash: func() { seed++; mem = mem.Crash(vfs.RandomCrash(seed)) },
 			}
 		},
 		Command: func(i int) []byte { return fmt.Appendf(nil, "key%d value%d", i%7, i) },
-		State: func(m pipeline.StateMachine) (string, error) {
+		State: func(m contract.StateMachine) (string, error) {
 			values := m.(*register).content.Values
 			state := ""
 			for _, key := range slices.Sorted(maps.Keys(values)) {

@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// fileLog and memoryLog turn this module's logs into a [pipeline.Log], as package engine does.
+// fileLog and memoryLog turn this module's logs into a [contract.Log], as package engine does.
 type fileLog struct{ *wal.Log }
 
-func (l fileLog) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (l fileLog) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	g, state, err := l.Log.Group(id, flushed)
 	if err != nil {
 		return nil, state, err
@@ -26,7 +26,7 @@ func (l fileLog) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.
 
 type memoryLog struct{ *wal.Memory }
 
-func (l memoryLog) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (l memoryLog) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	g, state, err := l.Memory.Group(id, flushed)
 	if err != nil {
 		return nil, state, err
@@ -44,10 +44,10 @@ type diskPlace struct {
 	mem     *vfs.Mem
 	failing atomic.Bool
 	seed    uint64
-	lost    []pipeline.Log // that were open at a power cut
+	lost    []contract.Log // that were open at a power cut
 }
 
-func (p *diskPlace) open() (pipeline.Log, error) {
+func (p *diskPlace) open() (contract.Log, error) {
 	fault := vfs.NewFault(p.mem)
 	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync} {
 		fault.InjectIf(op, p.failing.Load, vfs.Short, syscall.ENOSPC)
@@ -78,7 +78,7 @@ func newDiskPlace(t testing.TB) *diskPlace {
 func TestFileLog(t *testing.T) {
 	Log(t, LogConfig{Removes: true, New: func(t testing.TB) LogPlace {
 		dir := filepath.Join(t.TempDir(), "node")
-		return LogPlace{Open: func() (pipeline.Log, error) {
+		return LogPlace{Open: func() (contract.Log, error) {
 			l, err := wal.Open(logConfig(dir))
 			if err != nil {
 				return nil, err
@@ -97,6 +97,6 @@ func TestSimulatedLog(t *testing.T) { Log(t, LogConfig{Removes: true, New: newSi
 
 func TestMemoryLog(t *testing.T) {
 	Log(t, LogConfig{Forgets: true, Removes: true, New: func(testing.TB) LogPlace {
-		return LogPlace{Open: func() (pipeline.Log, error) { return memoryLog{wal.NewMemory()}, nil }}
+		return LogPlace{Open: func() (contract.Log, error) { return memoryLog{wal.NewMemory()}, nil }}
 	}})
 }

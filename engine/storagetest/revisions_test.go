@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // revisions is a toy that shows log ids.
@@ -18,7 +19,7 @@ type revisions struct {
 
 var placesOfRevisions = []string{"answers", "answers to the next command", "values", "the state's header"}
 
-func (m revisions) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (m revisions) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		previous := m.last
 		if m.is("indexes of the other log are skipped") && e.ID.Index <= m.foreign.Index {
@@ -28,7 +29,7 @@ func (m revisions) Apply(entries []pipeline.Entry, results []pipeline.Result) er
 		if m.where == "values" {
 			e.Data = fmt.Appendf(nil, "%s at %v", e.Data, e.ID)
 		}
-		if err := m.toyAdopter.Apply([]pipeline.Entry{e}, results[i:i+1]); err != nil {
+		if err := m.toyAdopter.Apply([]codec.Entry{e}, results[i:i+1]); err != nil {
 			return err
 		}
 		switch m.where {
@@ -47,12 +48,12 @@ func revisionsConfig(bug, where string) MachineConfig {
 		Command: toy.Command,
 		New: func(t testing.TB) MachinePlace {
 			place := toy.New(t)
-			return MachinePlace{Crash: place.Crash, Open: func() (pipeline.StateMachine, error) {
+			return MachinePlace{Crash: place.Crash, Open: func() (contract.StateMachine, error) {
 				m, err := place.Open()
 				return revisions{m.(toyAdopter), where}, err
 			}}
 		},
-		State: func(sm pipeline.StateMachine) (string, error) {
+		State: func(sm contract.StateMachine) (string, error) {
 			m := sm.(revisions)
 			if where == "the state's header" {
 				return fmt.Sprint(m.last, m.state()), nil

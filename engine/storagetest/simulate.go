@@ -10,29 +10,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/simulation"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Simulation configures [Simulate]. Its functions are called from several goroutines.
 type Simulation struct {
 	// New returns a state machine in its initial state. Either New or Storage is required.
-	New func() pipeline.StateMachine
+	New func() contract.StateMachine
 	// Command returns a random command. It may use time.Now, as the program that proposes it would.
 	// Required.
 	Command func(r *rand.Rand) []byte
 	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either
 	// version, as during an upgrade, and load each other's snapshots. Command must return commands
-	// that both know. If the new one is [pipeline.Versioned], its rules take effect once all nodes
+	// that both know. If the new one is [contract.Versioned], its rules take effect once all nodes
 	// run it, and a node can't go back from then on.
-	Old func() pipeline.StateMachine
+	Old func() contract.StateMachine
 	// Runs is the number of simulated clusters. 0 means 1000, or 100 with -short.
 	Runs int
 	// Seed repeats the one run that a failed test has named. 0 means all runs.
 	Seed uint64
 
 	// Storage creates empty storage for one node, in place of New and Old; the function for
-	// [MachineConfig].New will do. A [pipeline.OnDisk] keeps its state there when its node
+	// [MachineConfig].New will do. A [contract.OnDisk] keeps its state there when its node
 	// restarts. If the place has a Crash function, nodes also lose power. The directories and
 	// cleanup functions of t last until the end of one run.
 	Storage func(t testing.TB) MachinePlace
@@ -47,16 +47,16 @@ type Simulation struct {
 
 // Simulate tests a state machine in simulated clusters of three nodes, which run the code of real
 // ones. They lose messages, crash, start again, and take and load snapshots. Every node must give
-// the same answers, and the same digests if the state machine is a [pipeline.Digester]. If one does
+// the same answers, and the same digests if the state machine is a [contract.Digester]. If one does
 // not, the test fails with the broken rule, and the shortest history found that breaks it.
 //
 // Time is virtual. Entries have a Time, as on nodes with engine.Config.EntryTime, and time.Now
 // returns the cluster's time. A run depends on its seed alone, if the functions in s do. A
-// [pipeline.Ticker] gets a tick whenever no client writes for a while. To find uses of time.Now in
+// [contract.Ticker] gets a tick whenever no client writes for a while. To find uses of time.Now in
 // the state machine, every tenth run is repeated with the same commands and a later time.Now. The
 // answers must not change.
 //
-// Give a [pipeline.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied
+// Give a [contract.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied
 // return, and the state after each restart. With New, which must return it empty, it loses its
 // state at a restart like one in memory, and only Sync is checked.
 //

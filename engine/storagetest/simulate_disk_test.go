@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // meterState is the state of a meter: the bytes of all commands, plus the number of ticks.
@@ -49,7 +49,7 @@ type meter struct {
 	disk *meterDisk
 }
 
-func (m *meter) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (m *meter) Apply(entries []codec.Entry, results []contract.Result) error {
 	before := m.Last
 	for i, e := range entries {
 		m.Sum += len(e.Data)
@@ -66,7 +66,7 @@ func (m *meter) Apply(entries []pipeline.Entry, results []pipeline.Result) error
 	return nil
 }
 
-func (m *meter) Tick(e pipeline.Entry) error {
+func (m *meter) Tick(e codec.Entry) error {
 	m.Sum++
 	if m.bug != "Tick ignores its ID" {
 		m.Last = e.ID
@@ -95,7 +95,7 @@ func (m *meter) Sync() (codec.LogID, error) {
 	return m.Last, nil
 }
 
-func (m *meter) Snapshot() (pipeline.SnapshotSource, error) {
+func (m *meter) Snapshot() (contract.SnapshotSource, error) {
 	if m.bug == "a snapshot has no ID" {
 		return meterState{Sum: m.Sum}, nil
 	}
@@ -133,7 +133,7 @@ func meterStorage(bug string) func(testing.TB) MachinePlace {
 			}
 		})
 		return MachinePlace{
-			Open: func() (pipeline.StateMachine, error) {
+			Open: func() (contract.StateMachine, error) {
 				if disk.open {
 					return nil, errors.New("it is open already")
 				}
@@ -204,11 +204,11 @@ func TestSimulateOnDiskPasses(t *testing.T) {
 		p := meterStorage("")(t)
 		openNew, upgraded := p.Open, false
 		p.Crash = nil
-		p.Open = func() (pipeline.StateMachine, error) {
+		p.Open = func() (contract.StateMachine, error) {
 			upgraded = true
 			return openNew()
 		}
-		p.OpenOld = func() (pipeline.StateMachine, error) {
+		p.OpenOld = func() (contract.StateMachine, error) {
 			if upgraded {
 				return nil, errors.New("the files have a newer format")
 			}
@@ -221,7 +221,7 @@ func TestSimulateOnDiskPasses(t *testing.T) {
 func TestSimulateOpensOldVersion(t *testing.T) {
 	wantProblem(t, Simulation{Command: drawCustomer, Storage: func(t testing.TB) MachinePlace {
 		p := meterStorage("")(t)
-		p.OpenOld = func() (pipeline.StateMachine, error) {
+		p.OpenOld = func() (contract.StateMachine, error) {
 			m, err := p.Open()
 			if err == nil {
 				m.(*meter).bug = "a snapshot has no ID"
@@ -236,7 +236,7 @@ func TestSimulateOpensOldVersion(t *testing.T) {
 // still checked.
 func TestSimulateOnDiskWithoutStorage(t *testing.T) {
 	with := func(bug string) Simulation {
-		create := func() pipeline.StateMachine { return &meter{bug: bug, disk: &meterDisk{}} }
+		create := func() contract.StateMachine { return &meter{bug: bug, disk: &meterDisk{}} }
 		return Simulation{New: create, Command: drawCustomer, Runs: testenv.Pick(20, 50)}
 	}
 	Simulate(t, with(""))
@@ -263,7 +263,7 @@ func (s databaseSource) Close() error {
 	return nil
 }
 
-func (d *database) Snapshot() (pipeline.SnapshotSource, error) {
+func (d *database) Snapshot() (contract.SnapshotSource, error) {
 	d.snapshots++
 	return databaseSource{d.meterState, d}, nil
 }
@@ -292,7 +292,7 @@ func TestSimulateDatabase(t *testing.T) {
 	Simulate(t, Simulation{Command: drawCustomer, Runs: testenv.Pick(20, 50), Storage: func(t testing.TB) MachinePlace {
 		dir.Store(t.TempDir())
 		open := meterStorage("")(t).Open
-		return MachinePlace{Open: func() (pipeline.StateMachine, error) {
+		return MachinePlace{Open: func() (contract.StateMachine, error) {
 			m, err := open()
 			if err != nil {
 				return nil, err
@@ -314,7 +314,7 @@ func TestSimulateDatabase(t *testing.T) {
 // stuck is a state machine whose Apply waits for a lock.
 type stuck struct{ mu *sync.Mutex }
 
-func (s stuck) Apply([]pipeline.Entry, []pipeline.Result) error {
+func (s stuck) Apply([]codec.Entry, []contract.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return errors.New("the test is over")
@@ -326,7 +326,7 @@ func TestSimulateReportsHang(t *testing.T) {
 	var mu sync.Mutex
 	mu.Lock()
 	defer mu.Unlock()
-	s := Simulation{New: func() pipeline.StateMachine { return stuck{&mu} }, Command: drawCustomer, Runs: 1}
+	s := Simulation{New: func() contract.StateMachine { return stuck{&mu} }, Command: drawCustomer, Runs: 1}
 	for s.Timeout = 100 * time.Millisecond; ; s.Timeout *= 2 {
 		problem := s.run(t)
 		if strings.Contains(problem, "the state machine hangs") && strings.Contains(problem, "stuck.Apply") {
@@ -361,7 +361,7 @@ func TestSimulateSyncsInBackground(t *testing.T) {
 		return Simulation{Command: drawCustomer, Storage: func(t testing.TB) MachinePlace {
 			p := meterStorage(bug)(t)
 			open := p.Open
-			p.Open = func() (pipeline.StateMachine, error) {
+			p.Open = func() (contract.StateMachine, error) {
 				m, err := open()
 				if err != nil {
 					return nil, err

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/simulation"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // clusters simulates clusters of the user's state machine, and shrinks a failing run.
@@ -37,7 +37,7 @@ func (c *clusters) chooseTime() error {
 	return c.watch(func(w *watchedWork) error {
 		scope := &runScope{TB: c.t}
 		defer scope.end()
-		place := MachinePlace{Open: func() (pipeline.StateMachine, error) { return c.config.New(), nil }}
+		place := MachinePlace{Open: func() (contract.StateMachine, error) { return c.config.New(), nil }}
 		if c.config.Storage != nil {
 			place = c.config.Storage(scope)
 		}

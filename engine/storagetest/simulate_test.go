@@ -13,8 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // tickets gives each customer a number, and calls the customers in order. It has one of the bugs in
@@ -28,15 +29,15 @@ type tickets struct {
 	Called  int
 }
 
-func newTickets(bug string) func() pipeline.StateMachine {
-	return func() pipeline.StateMachine { return &tickets{bug: bug, Last: map[string]int{}} }
+func newTickets(bug string) func() contract.StateMachine {
+	return func() contract.StateMachine { return &tickets{bug: bug, Last: map[string]int{}} }
 }
 
 func drawCustomer(r *rand.Rand) []byte {
 	return []byte([]string{"call", "Ann", "Ben", "Cat", "Dan"}[r.IntN(5)])
 }
 
-func (s *tickets) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (s *tickets) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		if name := string(e.Data); name != "call" {
 			s.Waiting = append(s.Waiting, name)
@@ -87,7 +88,7 @@ func (s *tickets) call() string {
 
 type ticketsSource struct{ *tickets }
 
-func (s *tickets) Snapshot() (pipeline.SnapshotSource, error) {
+func (s *tickets) Snapshot() (contract.SnapshotSource, error) {
 	if s.bug == "a snapshot is no copy" {
 		return &ticketsSource{s}, nil
 	}
@@ -213,12 +214,12 @@ func (l *lock) expire(method string, now time.Time) {
 	}
 }
 
-func (l *lock) Tick(e pipeline.Entry) error {
+func (l *lock) Tick(e codec.Entry) error {
 	l.expire("Tick", e.Time)
 	return nil
 }
 
-func (l *lock) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (l *lock) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		l.expire("Apply", e.Time)
 		if l.Until.IsZero() {
@@ -231,7 +232,7 @@ func (l *lock) Apply(entries []pipeline.Entry, results []pipeline.Result) error 
 
 type lockSource struct{ lock }
 
-func (l *lock) Snapshot() (pipeline.SnapshotSource, error) { return &lockSource{*l}, nil }
+func (l *lock) Snapshot() (contract.SnapshotSource, error) { return &lockSource{*l}, nil }
 
 // WriteTo begins with spaces, whose number depends on the day. Restore ignores them, so that this
 // is correct.
@@ -258,7 +259,7 @@ func (l *lock) Restore(r io.Reader) error {
 func TestSimulateFindsClock(t *testing.T) {
 	for _, method := range []string{"Tick", "Apply", "neither"} {
 		t.Run(method, func(t *testing.T) {
-			s := Simulation{New: func() pipeline.StateMachine { return &lock{asks: method} }, Command: drawCustomer, Runs: 300}
+			s := Simulation{New: func() contract.StateMachine { return &lock{asks: method} }, Command: drawCustomer, Runs: 300}
 			if method == "neither" { // only this one makes all its runs; the others end at the first failure
 				s.Runs = testenv.Pick(30, 300)
 			}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // PatienceDefault is how long a case waits for a report or an answer.
@@ -14,7 +14,7 @@ const PatienceDefault = 10 * time.Second
 // LogPlace is the storage of one log: a directory, a table, or just memory.
 type LogPlace struct {
 	// Open opens the log, for the first time and again after Close or Crash. Required.
-	Open func() (pipeline.Log, error)
+	Open func() (contract.Log, error)
 	// Crash, if not nil, simulates a power cut while the log is open: unreported writes may be
 	// lost. The open log is neither used nor closed afterwards; the next call is Open.
 	Crash func()
@@ -123,7 +123,7 @@ type logRun struct {
 	testing.TB
 	config LogConfig
 	place  LogPlace
-	log    pipeline.Log
+	log    contract.Log
 	groups []*group
 }
 

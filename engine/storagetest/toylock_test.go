@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // lockedLog makes a toyLog safe for concurrent use. Its bugs are locks held too briefly, not data
@@ -51,7 +51,7 @@ func (l *lockedLog) rest() {
 	}
 }
 
-func (l *lockedLog) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (l *lockedLog) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g, state, err := l.toyLog.Group(id, flushed)

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // toyDisk is the storage of a toyLog. bug is the bug of its logs, or empty.
@@ -46,7 +46,7 @@ func (d *toyDisk) clear() {
 
 func (d *toyDisk) is(bugs ...string) bool { return slices.Contains(bugs, d.bug) }
 
-func (d *toyDisk) open() (pipeline.Log, error) {
+func (d *toyDisk) open() (contract.Log, error) {
 	if d.opened && !d.is("a place opens twice") {
 		return nil, errors.New("it is open")
 	}
@@ -149,7 +149,7 @@ func (l *toyLog) RememberPeer(id codec.NodeID, incarnation codec.Incarnation, do
 	done(nil)
 }
 
-func (l *toyLog) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (l *toyLog) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	d := l.disk
 	switch {
 	case l.closed && !d.is("a closed log goes on"):

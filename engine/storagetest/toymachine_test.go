@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // toyMachine keeps its commands as lines. bug is its bug, or empty.
@@ -45,7 +45,7 @@ var toyMachines int
 
 func (m *toyMachine) is(bugs ...string) bool { return slices.Contains(bugs, m.bug) }
 
-func (m *toyMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (m *toyMachine) Apply(entries []codec.Entry, results []contract.Result) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.syncing && m.is("Apply fails during a sync") {
@@ -109,7 +109,7 @@ func (m *toyMachine) state() string {
 	return strings.Join(m.lines, "\n")
 }
 
-func (m *toyMachine) Snapshot() (pipeline.SnapshotSource, error) {
+func (m *toyMachine) Snapshot() (contract.SnapshotSource, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := &toySource{m: m, lines: slices.Clone(m.lines), last: m.last}
@@ -362,13 +362,13 @@ const (
 
 type plainMachine struct{ m *toyMachine }
 
-func (p plainMachine) Apply(e []pipeline.Entry, r []pipeline.Result) error { return p.m.Apply(e, r) }
+func (p plainMachine) Apply(e []codec.Entry, r []contract.Result) error { return p.m.Apply(e, r) }
 
 func toyMachineConfig(bug string, kind toyKind) MachineConfig {
 	return MachineConfig{
 		New: func(testing.TB) MachinePlace {
 			disk := &toyMachineDisk{}
-			p := MachinePlace{Open: func() (pipeline.StateMachine, error) {
+			p := MachinePlace{Open: func() (contract.StateMachine, error) {
 				m := &toyMachine{bug: bug}
 				if m.is("each begins with its number") {
 					toyMachines++
@@ -393,7 +393,7 @@ func toyMachineConfig(bug string, kind toyKind) MachineConfig {
 				return toyDiskMachine{m}, nil
 			}}
 			if kind >= toyOnDisk {
-				p.Close = func(m pipeline.StateMachine) error {
+				p.Close = func(m contract.StateMachine) error {
 					t, ok := m.(toyDiskMachine)
 					if !ok {
 						t = m.(toyAdopter).toyDiskMachine
@@ -408,7 +408,7 @@ func toyMachineConfig(bug string, kind toyKind) MachineConfig {
 			return p
 		},
 		Command: func(i int) []byte { return fmt.Appendf(nil, "command %d", i) },
-		State: func(m pipeline.StateMachine) (string, error) {
+		State: func(m contract.StateMachine) (string, error) {
 			switch m := m.(type) {
 			case plainMachine:
 				return m.m.state(), nil

@@ -115,3 +115,12 @@ func tail(text string, bytes int) string {
 
 // AsInJSON returns a text as it comes back from JSON, with U+FFFD for each byte that is not UTF-8.
 func AsInJSON(text string) string { return string([]rune(text)) }
+
+// Member returns a node's name, with the group unless that is 0. Callers pass 0 unless the node is
+// in several groups.
+func Member[Node, Group ~uint64](node Node, group Group) string {
+	if group == 0 {
+		return fmt.Sprintf("node %d", node)
+	}
+	return fmt.Sprintf("node %d (group %d)", node, group)
+}

@@ -12,7 +12,7 @@ import (
 // packages that are added later. Each exception has a reason, and an unnecessary one fails.
 
 // belowEngine is the layers on which the engine is built.
-var belowEngine = []string{"codec", "internal/...", "netio/...", "pipeline", "wal/..."}
+var belowEngine = []string{"codec/...", "internal/...", "netio/...", "pipeline", "wal/..."}
 
 // withLowerLayers returns the patterns and those of belowEngine.
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
@@ -24,36 +24,37 @@ var mayImport = map[string][]string{
 	".": {},
 
 	// The lowest layer.
-	"codec/...":    {"internal/brief", "internal/sealing"},
-	"internal/...": {"codec", "internal/..."},
+	"codec/...":      {"internal/brief", "internal/sealing"},
+	"codec/contract": {"codec", "internal/brief", "internal/cause"},
+	"internal/...":   {"codec/...", "internal/..."},
 
 	// The hot path. None of the three imports another.
-	"netio/...":   {"codec", "internal/...", "netio/..."},
-	"pipeline":    {"codec", "internal/...", "pipeline"},
-	"wal/...":     {"codec", "internal/...", "wal/..."},
+	"netio/...":   {"codec/...", "internal/...", "netio/..."},
+	"pipeline":    {"codec/...", "internal/...", "pipeline"},
+	"wal/...":     {"codec/...", "internal/...", "wal/..."},
 	"wal/vfs/...": {"internal/datadir", "internal/errno"},
 
 	// The parts of the engine.
 	"engine/internal/...":          withLowerLayers("engine/consensus", "engine/internal/..."),
-	"engine/internal/shipment/...": {"codec", "wal/..."},
+	"engine/internal/shipment/...": {"codec/...", "wal/..."},
 
 	// Its pure parts, which must not reach a clock or a goroutine through another package.
-	"engine/consensus/...":        {"codec", "engine/internal/inflight", "internal/blocks", "internal/origin"},
-	"engine/internal/control/...": {"codec"},
-	"engine/internal/join":        {"codec"},
-	"engine/internal/peers/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
+	"engine/consensus/...":        {"codec/...", "engine/internal/inflight", "internal/blocks", "internal/origin"},
+	"engine/internal/control/...": {"codec/..."},
+	"engine/internal/join":        {"codec/..."},
+	"engine/internal/peers/...": {"codec/...", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/identity", "internal/blocks", "internal/origin"},
-	"engine/internal/admission/...": {"codec", "engine/consensus", "pipeline"},
-	"engine/internal/replica/...": {"codec", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/cause", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
-	"engine/internal/snapshots/...": {"codec", "engine/consensus", "engine/internal/control", "engine/internal/event",
+	"engine/internal/admission/...": {"codec/...", "engine/consensus", "pipeline"},
+	"engine/internal/replica/...": {"codec/...", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
+		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/brief", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
+	"engine/internal/snapshots/...": {"codec/...", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/internal/shipment",
 		"internal/datadir", "internal/origin", "internal/progress", "internal/session", "pipeline", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
 	"engine":                         withLowerLayers("engine/consensus", "engine/internal/...", "engine/storagetest"),
-	"engine/internal/simulation/...": {"codec", "engine/consensus", "engine/internal/...", "internal/errno", "internal/origin", "internal/session", "pipeline", "wal/..."},
-	"engine/storagetest/...":         {"codec", "engine/internal/simulation", "pipeline", "wal/..."},
+	"engine/internal/simulation/...": {"codec/...", "engine/consensus", "engine/internal/...", "internal/errno", "internal/origin", "internal/session", "pipeline", "wal/..."},
+	"engine/storagetest/...":         {"codec/...", "engine/internal/simulation", "pipeline", "wal/..."},
 
 	// Packages on top of the engine use its exported API.
 	"engine/...":                  withLowerLayers("engine", "engine/consensus"),
@@ -61,7 +62,7 @@ var mayImport = map[string][]string{
 	"engine/internal/testbed/...": withLowerLayers("engine"),
 	"engine/tests/...":            withLowerLayers("engine/..."),
 	"internal/scenes":             {"engine", "internal/release", "internal/site"},
-	"internal/site":               {"codec", "engine", "wal/..."},
+	"internal/site":               {"codec/...", "engine", "wal/..."},
 	"examples/...":                withLowerLayers("engine", "engine/admin", "engine/health", "engine/metrics", "engine/storagetest"),
 	"examples/events/...":         withLowerLayers("engine", "engine/admin", "engine/storagetest", "examples/events/..."),
 	"examples/ledger/...":         withLowerLayers("engine", "engine/admin", "engine/metrics", "engine/storagetest", "examples/ledger/..."),
@@ -69,8 +70,8 @@ var mayImport = map[string][]string{
 
 	// The benchmark suite. Programs import only its package workload, which must add no
 	// dependencies.
-	"cluster_benchmark/workload":         {"cluster_benchmark/own", "pipeline"},
-	"cluster_benchmark/own":              {"internal/brief", "pipeline"},
+	"cluster_benchmark/workload":         {"cluster_benchmark/own", "codec/..."},
+	"cluster_benchmark/own":              {"codec/...", "internal/brief"},
 	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
 	"cluster_benchmark/peers/events/...": withLowerLayers("cluster_benchmark/...", "engine", "examples/events/..."),
 	"profiles/...":                       {"internal/brief"},
@@ -135,7 +136,7 @@ var portableErrors = layer{name: "portableErrors", subtrees: []string{"."}}
 // forPrograms lists the packages that programs are meant to import. Any other package that they
 // could import says in its first sentence that it is not for them.
 var forPrograms = []string{
-	".", "cluster_benchmark/workload", "codec", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
+	".", "cluster_benchmark/workload", "codec", "codec/contract", "engine", "engine/admin", "engine/consensus", "engine/health", "engine/metrics",
 	"engine/storagetest", "engine/tracing", "examples/events/pebblestate", "examples/ledger/client", "examples/ledger/ledgerpb",
 	"netio", "wal", "wal/vfs",
 }
@@ -158,7 +159,6 @@ var sleepFiles = map[string]string{
 	"engine/tests/writes/alike_test.go":                   "the situations of a table, in virtual time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
 	"engine/tests/lifetime/life_test.go":                  "lets weeks pass, in virtual time",
-	"engine/tests/lifetime/lifetime_test.go":              "lets hosts come to rest, in virtual time",
 	"engine/tests/snapshots/large_test.go":                "waits for elections, in virtual time",
 	"engine/tests/snapshots/reboot_test.go":               "keeps a node away for minutes, in virtual time",
 	"engine/tests/snapshots/copies_test.go":               "waits for elections, in virtual time",
@@ -180,7 +180,6 @@ var sleepFiles = map[string]string{
 	"examples/kv/guard_test.go":                           "leaves connections idle, in virtual time",
 	"pipeline/pace_test.go":                               "a state machine that takes its time, in virtual time",
 	"engine/tests/observability/long_start_test.go":       "a state machine that takes its time, in virtual time",
-	"internal/progress/meter_test.go":                     "tasks that take their time, in virtual time",
 	"wal/scan_test.go":                                    "a disk that takes its time, in virtual time",
 	"engine/host_budgets_test.go":                         "lets writes pile up, in virtual time",
 	"engine/tests/membership/lost_disk_delays_test.go":    "waits between the dials of a peer, in virtual time",

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // BenchmarkCommand begins and finishes commands of many sessions, each of which acknowledges the
@@ -16,13 +17,13 @@ func BenchmarkCommand(b *testing.B) {
 			at := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}}
 			for range sessions {
 				at.Index++
-				t.Begin(at, &Entry{Op: OpRegister, Session: ID(at.Index), Capacity: uint64(sessions), BytesMax: 1 << 10})
+				t.Begin(at, &Entry{Op: OpRegister, Session: contract.SessionID(at.Index), Capacity: uint64(sessions), BytesMax: 1 << 10})
 			}
 			answer := make([]byte, 16)
 			b.ReportAllocs()
 			for n := 0; b.Loop(); n++ {
 				at.Index++
-				id, serial := ID(n%sessions+1), uint64(n/sessions+1)
+				id, serial := contract.SessionID(n%sessions+1), uint64(n/sessions+1)
 				t.Begin(at, &Entry{Op: OpCommand, Session: id, Serial: serial, Answered: serial - 1})
 				t.Finish(id, serial, answer)
 			}

@@ -1,9 +1,11 @@
 package session
 
+import "github.com/millrace/millrace/codec/contract"
+
 // Clock is the session that holds the group's time. Its client is the leader, which acknowledges
 // the present time, in milliseconds since 1970, as if that were a serial. So the time never goes
 // back, and snapshots contain it. [NewID] never returns this ID.
-const Clock ID = 1 << 63
+const Clock contract.SessionID = 1 << 63
 
 // Time returns the command that advances the time to millis. With tick, the state machine learns
 // the time at once, instead of with the next write.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // setTime begins the clock if needed, and sets it.
@@ -43,7 +44,7 @@ func TestClockIsNeverEvicted(t *testing.T) {
 		setTime(t, table, 1000)
 		for index := codec.Index(2); index < 10; index++ {
 			begin(t, table, index, register(capacity))
-			if v := begin(t, table, index, put(ID(index), 1, 0)); !v.Do {
+			if v := begin(t, table, index, put(contract.SessionID(index), 1, 0)); !v.Do {
 				t.Errorf("room for %d: a new session is gone: %+v", capacity, v)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // firstOf returns the first command of session 1, with the given data.
@@ -29,7 +30,7 @@ func restored(t *testing.T, table *Table) *Table {
 
 func TestOtherDataUnderAUsedSerial(t *testing.T) {
 	at := codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: 2}
-	for bytesMax, want := range map[uint64]*ReusedError{
+	for bytesMax, want := range map[uint64]*contract.SerialReusedError{
 		100: {Session: 1, Serial: 1, LogID: at, Result: []byte("a at 2")},
 		1:   {Session: 1, Serial: 1, LogID: at, ResultLost: true},
 	} {
@@ -41,7 +42,7 @@ func TestOtherDataUnderAUsedSerial(t *testing.T) {
 			if v := begin(t, table, 3, firstOf("b")); v.Do || !reflect.DeepEqual(v.Err, want) {
 				t.Errorf("other data gets %+v, want %+v", v, want)
 			}
-			if v := begin(t, table, 4, firstOf("a")); v.Do || errors.As(v.Err, new(*ReusedError)) {
+			if v := begin(t, table, 4, firstOf("a")); v.Do || errors.As(v.Err, new(*contract.SerialReusedError)) {
 				t.Errorf("a retry gets %+v", v)
 			}
 		}
@@ -58,7 +59,7 @@ func TestSnapshotsAgreeAcrossTheRise(t *testing.T) {
 		t.Fatalf("below the level, the table has version %d", old[0])
 	}
 	other := restored(t, running)
-	if v := begin(t, running, 3, firstOf("b")); !errors.As(v.Err, new(*ReusedError)) {
+	if v := begin(t, running, 3, firstOf("b")); !errors.As(v.Err, new(*contract.SerialReusedError)) {
 		t.Errorf("a replica that has applied the command answers %+v", v)
 	}
 	if v := begin(t, other, 3, firstOf("b")); v.Do || string(v.Data) != "a at 2" {

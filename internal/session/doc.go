@@ -11,13 +11,14 @@
 // # Promises
 //
 //   - A command of a session takes effect at most once. A retry gets the stored answer or, if that
-//     is no longer stored, an [AppliedError] with the log ID.
-//   - Other data under a used serial gets a [ReusedError]. A snapshot keeps that promise only for
-//     the commands that were applied at [DigestLevel]. Neither that error nor a retry has an
-//     effect, so replicas that can't tell them apart still have the same state.
+//     is no longer stored, an [contract.AppliedError] with the log ID.
+//   - Other data under a used serial gets a [contract.SerialReusedError]. A snapshot keeps that
+//     promise only for the commands that were applied at [DigestLevel]. Neither that error nor a
+//     retry has an effect, so replicas that can't tell them apart still have the same state.
 //   - A session that was closed or evicted is unknown from then on: its commands get an
-//     [ExpiredError] and have no effect, including retries. The table doesn't remember its ID, so a
-//     client must never propose two registrations with one ID. A late one would revive the session.
+//     [contract.SessionExpiredError] and have no effect, including retries. The table doesn't
+//     remember its ID, so a client must never propose two registrations with one ID. A late one
+//     would revive the session.
 //   - The same entries in the same order produce the same table, regardless of batches. It depends
 //     on no clock and no map order. The log alone decides which session is evicted, and the entry
 //     that registers a session says how many there may be.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // The first byte of an encoded table is TableVersion below [DigestLevel], and else TableVersion2.
@@ -42,7 +43,7 @@ func ReadTable(src []byte) (*Table, error) {
 
 // readSession rejects a session that breaks an invariant, since the table relies on them.
 func (t *Table) readSession(r *reader) *session {
-	s := &session{id: ID(r.uvarint()), bytesMax: r.uvarint(), answered: r.uvarint()}
+	s := &session{id: contract.SessionID(r.uvarint()), bytesMax: r.uvarint(), answered: r.uvarint()}
 	count := r.uvarint()
 	r.require(s.id != 0 && count <= WindowMax)
 	last := s.answered

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 func sampleEntries() map[string]Entry {
@@ -199,14 +200,14 @@ func FuzzSplits(f *testing.F) {
 		one, many := &driver{table: NewTable()}, &driver{table: NewTable()}
 		for i, c := range choices {
 			at := codec.LogID{Index: codec.Index(i + 1)}
-			e := Entry{Op: OpCommand, Session: ID(c % 8), Serial: uint64(c/8) % 8, Answered: uint64(c/64) * 2}
+			e := Entry{Op: OpCommand, Session: contract.SessionID(c % 8), Serial: uint64(c/8) % 8, Answered: uint64(c/64) * 2}
 			switch {
 			case c%8 == 0:
-				e = Entry{Op: OpRegister, Session: ID(i + 1), Capacity: 1 + uint64(c/8)%4, BytesMax: uint64(c)}
+				e = Entry{Op: OpRegister, Session: contract.SessionID(i + 1), Capacity: 1 + uint64(c/8)%4, BytesMax: uint64(c)}
 			case c == 254:
 				e = Time(uint64(i), i%2 == 0)
 			case c == 255:
-				e = Entry{Op: OpClose, Session: ID(i % 8)}
+				e = Entry{Op: OpClose, Session: contract.SessionID(i % 8)}
 			}
 			a := one.take(at, &e)
 			one.flush()

@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // randomEntry returns an entry of one of a few sessions, which are used, evicted, closed and opened
 // again.
 func randomEntry(r *rand.Rand) Entry {
-	id := ID(r.IntN(30) + 1)
+	id := contract.SessionID(r.IntN(30) + 1)
 	switch r.IntN(8) {
 	case 0:
 		return Entry{Op: OpRegister, Session: id, Capacity: uint64(r.IntN(15) + 5), BytesMax: 40}
@@ -78,9 +79,9 @@ func TestShareCostsTheSameForAnyTable(t *testing.T) {
 	table := NewTable()
 	const sessions = 1000
 	for i := range uint64(sessions) {
-		table.Begin(codec.LogID{Index: 1}, &Entry{Op: OpRegister, Session: ID(i + 1), Capacity: sessions, BytesMax: 1 << 20})
-		table.Begin(codec.LogID{Index: 1}, &Entry{Op: OpCommand, Session: ID(i + 1), Serial: 1})
-		table.Finish(ID(i+1), 1, make([]byte, 1000))
+		table.Begin(codec.LogID{Index: 1}, &Entry{Op: OpRegister, Session: contract.SessionID(i + 1), Capacity: sessions, BytesMax: 1 << 20})
+		table.Begin(codec.LogID{Index: 1}, &Entry{Op: OpCommand, Session: contract.SessionID(i + 1), Serial: 1})
+		table.Finish(contract.SessionID(i+1), 1, make([]byte, 1000))
 	}
 	if n := testing.AllocsPerRun(10, func() { table.Share().Release() }); n > 1 {
 		t.Errorf("%v allocations for a share of %d sessions", n, sessions)

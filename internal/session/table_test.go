@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // model is a simple version of the table: it takes one entry at a time and uses plain maps and
 // slices.
 type model struct {
-	order    []ID // least recently used first
-	sessions map[ID]*modelSession
+	order    []contract.SessionID // least recently used first
+	sessions map[contract.SessionID]*modelSession
 }
 
 type modelSession struct {
@@ -30,7 +31,7 @@ type modelRecord struct {
 	lost bool
 }
 
-func newModel() *model { return &model{sessions: map[ID]*modelSession{}} }
+func newModel() *model { return &model{sessions: map[contract.SessionID]*modelSession{}} }
 
 // take applies an entry and returns the caller's answer. It calls answer once for each command that
 // takes effect.
@@ -49,9 +50,9 @@ func (m *model) take(at codec.LogID, e *Entry, answer func() []byte) string {
 	}
 	s := m.sessions[e.Session]
 	if s == nil {
-		return (&ExpiredError{Session: e.Session}).Error()
+		return (&contract.SessionExpiredError{Session: e.Session}).Error()
 	}
-	m.order = slices.DeleteFunc(m.order, func(id ID) bool { return id == e.Session })
+	m.order = slices.DeleteFunc(m.order, func(id contract.SessionID) bool { return id == e.Session })
 	if e.Op == OpClose {
 		delete(m.sessions, e.Session)
 		return fmt.Sprint(at)
@@ -66,14 +67,14 @@ func (m *model) take(at codec.LogID, e *Entry, answer func() []byte) string {
 		}
 	}
 	if e.Serial <= s.answered {
-		return (&AnsweredError{Session: e.Session, Serial: e.Serial, Answered: s.answered}).Error()
+		return (&contract.SessionAnsweredError{Session: e.Session, Serial: e.Serial, Answered: s.answered}).Error()
 	}
 	if e.Serial-s.answered > WindowMax {
 		return (&WindowError{e.Session, e.Serial, s.answered}).Error()
 	}
 	if r, ok := s.done[e.Serial]; ok {
 		if r.lost {
-			return (&AppliedError{e.Session, e.Serial, r.at}).Error()
+			return (&contract.AppliedError{Session: e.Session, Serial: e.Serial, LogID: r.at}).Error()
 		}
 		return fmt.Sprintf("%v %q", r.at, r.data)
 	}
@@ -105,7 +106,7 @@ func (s *modelSession) forget() {
 // check compares a table with the model, field by field.
 func (m *model) check(t *testing.T, table *Table) {
 	t.Helper()
-	var order []ID
+	var order []contract.SessionID
 	for s := table.root.next; s != &table.root; s = s.next {
 		order = append(order, s.id)
 	}
@@ -171,11 +172,11 @@ func (d *driver) take(at codec.LogID, e *Entry) string {
 // randomEntries returns a log as written by a few clients, some of them faulty.
 func randomEntries(r *rand.Rand, n int) []Entry {
 	var entries []Entry
-	var ids []ID
-	serials := map[ID]uint64{}
+	var ids []contract.SessionID
+	serials := map[contract.SessionID]uint64{}
 	for index := 1; index <= n; index++ {
 		if len(ids) == 0 || r.IntN(12) == 0 {
-			id := ID(index)
+			id := contract.SessionID(index)
 			if len(ids) > 0 && r.IntN(9) == 0 {
 				id = ids[r.IntN(len(ids))] // perhaps still open
 			}
@@ -189,7 +190,7 @@ func randomEntries(r *rand.Rand, n int) []Entry {
 			entries = append(entries, Entry{Op: OpClose, Session: id})
 			continue
 		case 1:
-			id = ID(r.IntN(n)) // perhaps no session
+			id = contract.SessionID(r.IntN(n)) // perhaps no session
 		}
 		serial := serials[id] + 1
 		switch r.IntN(4) {
@@ -252,7 +253,7 @@ func TestTableAgreesWithModel(t *testing.T) {
 func begin(t *testing.T, table *Table, index codec.Index, e Entry) Verdict {
 	t.Helper()
 	if e.Op == OpRegister {
-		e.Session = ID(index)
+		e.Session = contract.SessionID(index)
 	}
 	v := table.Begin(codec.LogID{Leader: codec.LeaderID{Term: 1, Node: 1}, Index: index}, &e)
 	if v.Do {
@@ -265,7 +266,7 @@ func register(capacity uint64) Entry {
 	return Entry{Op: OpRegister, Capacity: capacity, BytesMax: 100}
 }
 
-func put(id ID, serial, answered uint64) Entry {
+func put(id contract.SessionID, serial, answered uint64) Entry {
 	return Entry{Op: OpCommand, Session: id, Serial: serial, Answered: answered, Data: []byte("put")}
 }
 
@@ -281,12 +282,12 @@ func TestRetryGetsTheFirstAnswer(t *testing.T) {
 	if v := begin(t, table, 10, put(5, 2, 1)); !v.Do {
 		t.Fatalf("the next command: %+v", v)
 	}
-	var answered *AnsweredError
+	var answered *contract.SessionAnsweredError
 	if v := begin(t, table, 11, put(5, 1, 0)); v.Do || !errors.As(v.Err, &answered) || answered.Answered != 1 {
 		t.Fatalf("a late duplicate of an acknowledged command: %+v", v)
 	}
 	begin(t, table, 12, Entry{Op: OpClose, Session: 5})
-	var expired *ExpiredError
+	var expired *contract.SessionExpiredError
 	if v := begin(t, table, 13, put(5, 2, 1)); v.Do || !errors.As(v.Err, &expired) || expired.Session != 5 {
 		t.Fatalf("a retry after the session was closed: %+v", v)
 	}
@@ -316,7 +317,7 @@ func TestEvictionIsByLastUse(t *testing.T) {
 	}
 	begin(t, table, 4, put(1, 1, 0)) // session 2 is now the least recently used
 	begin(t, table, 5, register(3))
-	var expired *ExpiredError
+	var expired *contract.SessionExpiredError
 	if v := begin(t, table, 6, put(2, 1, 0)); v.Do || !errors.As(v.Err, &expired) {
 		t.Fatalf("a command of the evicted session: %+v", v)
 	}
@@ -377,7 +378,7 @@ func TestLostAnswersAreNeverExecutedAgain(t *testing.T) {
 	e := put(1, 1, 0)
 	table.Begin(codec.LogID{Index: 2}, &e)
 	table.Lose(1, 1)
-	var applied *AppliedError
+	var applied *contract.AppliedError
 	if v := begin(t, table, 3, put(1, 1, 0)); v.Do || !errors.As(v.Err, &applied) || applied.LogID.Index != 2 {
 		t.Fatalf("a retry of what an on-disk state machine held: %+v", v)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/cluster_benchmark/target/targettest"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/leaks"
-	"github.com/millrace/millrace/pipeline"
 )
 
 func TestMain(m *testing.M) {
@@ -116,15 +116,15 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 	isDropped := func(err error) bool { return errors.Is(err, errDropped) }
 	targettest.CloseWithWritesInFlight(t, c, isDropped, func() {
 		for {
-			err := p.ProposeAsync(nil, func(_ pipeline.Result, err error) {
-				if err != nil && !errors.As(err, new(*pipeline.UnknownError)) && !isDropped(err) {
+			err := p.ProposeAsync(nil, func(_ contract.Result, err error) {
+				if err != nil && !errors.As(err, new(*contract.UnknownError)) && !isDropped(err) {
 					t.Errorf("%v, want an unknown fate or that it was dropped", err)
 				}
 			})
-			if errors.Is(err, pipeline.ErrStopped) {
+			if errors.Is(err, contract.ErrStopped) {
 				return
 			}
-			if err != nil && !errors.Is(err, pipeline.ErrBusy) {
+			if err != nil && !errors.Is(err, contract.ErrBusy) {
 				t.Error(err)
 			}
 		}
@@ -143,7 +143,7 @@ func TestWhatCouldNotHappen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var unknown *pipeline.UnknownError
+	var unknown *contract.UnknownError
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := leader.Propose(ended, []byte("x")); !errors.Is(err, context.Canceled) || errors.As(err, &unknown) {
@@ -159,7 +159,7 @@ func TestWhatCouldNotHappen(t *testing.T) {
 		}
 	}
 	answer := make(chan error, 1)
-	if err := leader.ProposeAsync([]byte("x"), func(_ pipeline.Result, err error) { answer <- err }); err != nil {
+	if err := leader.ProposeAsync([]byte("x"), func(_ contract.Result, err error) { answer <- err }); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Close(); err != nil {
@@ -168,7 +168,7 @@ func TestWhatCouldNotHappen(t *testing.T) {
 	if err := <-answer; !errors.As(err, &unknown) && !errors.Is(err, errDropped) {
 		t.Errorf("a leader without followers: %v, want an unknown fate", err)
 	}
-	if _, err := leader.Propose(t.Context(), []byte("x")); !errors.Is(err, pipeline.ErrStopped) || errors.As(err, &unknown) {
+	if _, err := leader.Propose(t.Context(), []byte("x")); !errors.Is(err, contract.ErrStopped) || errors.As(err, &unknown) {
 		t.Errorf("after Close: %v, want ErrStopped", err)
 	}
 }

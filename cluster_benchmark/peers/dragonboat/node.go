@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // answerTimeout is how long the library waits for the result of a write without a deadline.
@@ -111,39 +111,39 @@ func (n *node) Read(ctx context.Context) (codec.Index, error) {
 func (n *node) begin(data []byte, timeout time.Duration) (*dragonboat.RequestState, error) {
 	request, err := n.host.Propose(n.session, data, cmp.Or(timeout, answerTimeout))
 	if errors.Is(err, dragonboat.ErrSystemBusy) {
-		err = pipeline.ErrBusy // its queue is full
+		err = contract.ErrBusy // its queue is full
 	}
 	return request, err
 }
 
 // finish waits for a write's result. The library always sends one, at the latest on timeout.
-func finish(request *dragonboat.RequestState) (pipeline.Result, error) {
+func finish(request *dragonboat.RequestState) (contract.Result, error) {
 	return outcome(request, <-request.AppliedC())
 }
 
 // finishUnless waits for a write's result or for its caller to leave, as the library's SyncPropose
 // does.
-func finishUnless(request *dragonboat.RequestState, done <-chan struct{}) (pipeline.Result, error) {
+func finishUnless(request *dragonboat.RequestState, done <-chan struct{}) (contract.Result, error) {
 	select {
 	case answer := <-request.AppliedC():
 		return outcome(request, answer)
 	case <-done:
-		return pipeline.Result{}, peers.ErrLeft
+		return contract.Result{}, peers.ErrLeft
 	}
 }
 
 // outcome releases a request, and returns what its answer means.
-func outcome(request *dragonboat.RequestState, answer dragonboat.RequestResult) (pipeline.Result, error) {
+func outcome(request *dragonboat.RequestState, answer dragonboat.RequestResult) (contract.Result, error) {
 	request.Release()
 	switch {
 	case answer.Completed():
-		return pipeline.Result{LogID: peers.LogID(1, answer.GetResult().Value)}, nil
+		return contract.Result{LogID: peers.LogID(1, answer.GetResult().Value)}, nil
 	case answer.Dropped():
-		return pipeline.Result{}, errDropped
+		return contract.Result{}, errDropped
 	case answer.Timeout():
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: errors.New("no answer in time")}
+		return contract.Result{}, &contract.UnknownError{Cause: errors.New("no answer in time")}
 	}
-	return pipeline.Result{}, &pipeline.UnknownError{Cause: errors.New("terminated, rejected or aborted")}
+	return contract.Result{}, &contract.UnknownError{Cause: errors.New("terminated, rejected or aborted")}
 }
 
 // machine is the library's concurrent state machine, which takes entries in batches. It answers

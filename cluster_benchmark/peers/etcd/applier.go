@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // unappliedMax is maxGapBetweenApplyAndCommitIndex of etcd's server: above this many committed but
@@ -93,9 +93,9 @@ type limited struct{ *node }
 
 // Propose refuses a write with a deadline while the state machine is far behind. Other callers
 // bound the backlog by their number.
-func (l limited) Propose(ctx context.Context, data []byte) (pipeline.Result, error) {
+func (l limited) Propose(ctx context.Context, data []byte) (contract.Result, error) {
 	if _, ok := ctx.Deadline(); ok && l.applier.unapplied.Load() > unappliedMax {
-		return pipeline.Result{}, errTooManyRequests
+		return contract.Result{}, errTooManyRequests
 	}
 	return l.node.Propose(ctx, data)
 }

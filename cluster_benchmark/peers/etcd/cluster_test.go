@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/cluster_benchmark/target/targettest"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/leaks"
-	"github.com/millrace/millrace/pipeline"
 )
 
 func TestMain(m *testing.M) {
@@ -60,7 +60,7 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 		for err == nil || errors.Is(err, errNotLeading) {
 			_, err = r.Read(context.Background())
 		}
-		if !errors.Is(err, pipeline.ErrStopped) {
+		if !errors.Is(err, contract.ErrStopped) {
 			t.Errorf("read: %v, want ErrStopped", err)
 		}
 	})
@@ -145,7 +145,7 @@ func testWALFails(t *testing.T) {
 	if err := c.Nodes[0].log.wal.Close(); err != nil {
 		t.Fatal(err)
 	}
-	var unknown *pipeline.UnknownError
+	var unknown *contract.UnknownError
 	if _, err := p.Propose(t.Context(), []byte("x")); !errors.As(err, &unknown) || !errors.Is(err, os.ErrClosed) {
 		t.Errorf("propose: %v, want an unknown fate because of a closed file", err)
 	}

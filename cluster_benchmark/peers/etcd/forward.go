@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // forwardTimeout is about how long etcd's server waits for a proposal. The library does not say
@@ -29,7 +29,7 @@ type forwarded struct {
 	waiting map[requestID]request
 	// current is the proposal whose entries are being applied. A leader appends them together.
 	current proposed
-	results []pipeline.Result
+	results []contract.Result
 }
 
 type request struct {
@@ -69,7 +69,7 @@ func (f *forwarded) answer(term, index uint64, data []byte) {
 		f.current = r.proposed
 		f.current.term = term
 	}
-	f.results = append(f.results, pipeline.Result{LogID: peers.LogID(term, index)})
+	f.results = append(f.results, contract.Result{LogID: peers.LogID(term, index)})
 	if len(f.results) == f.current.entries {
 		f.current.batch.Answer(f.results)
 		f.current, f.results = proposed{}, f.results[:0]

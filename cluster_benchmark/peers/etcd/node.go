@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -57,7 +58,7 @@ type node struct {
 	log     *storage
 	links   []*queue          // to each node
 	waiting []proposed        // in the order of the log
-	results []pipeline.Result // of the first of them
+	results []contract.Result // of the first of them
 	backlog int               // total bytes of waiting
 	inputs  []message
 	batches []*pipeline.Batch
@@ -150,7 +151,7 @@ func (n *node) run(campaign bool) {
 		}
 		runtime.Gosched()
 		if n.closing.Load() {
-			n.end(pipeline.ErrStopped)
+			n.end(contract.ErrStopped)
 			return
 		}
 		err = n.turn()
@@ -349,7 +350,7 @@ func (n *node) answer(term, index uint64) {
 	for len(n.waiting) > 0 && n.waiting[0].term <= term {
 		w := n.waiting[0]
 		if w.term == term {
-			if n.results = append(n.results, pipeline.Result{LogID: peers.LogID(term, index)}); len(n.results) < w.entries {
+			if n.results = append(n.results, contract.Result{LogID: peers.LogID(term, index)}); len(n.results) < w.entries {
 				return
 			}
 			w.batch.Answer(n.results)
@@ -384,7 +385,7 @@ func (n *node) end(err error) {
 
 // close stops the driver and returns the error that made it fail, if any.
 func (n *node) close() error {
-	n.Intake.Close(pipeline.ErrStopped)
+	n.Intake.Close(contract.ErrStopped)
 	n.closing.Store(true)
 	n.poke()
 	<-n.done

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // trio is three nodes without goroutines or clocks; the test runs each node's turns.
@@ -89,7 +89,7 @@ func (c *trio) settle() {
 func (c *trio) put(n *node) *codec.Index {
 	c.t.Helper()
 	index := new(codec.Index)
-	err := n.ProposeAsync(nil, func(r pipeline.Result, err error) {
+	err := n.ProposeAsync(nil, func(r contract.Result, err error) {
 		if err != nil {
 			c.t.Error(err)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/cluster_benchmark/target/targettest"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/leaks"
-	"github.com/millrace/millrace/pipeline"
 )
 
 func TestMain(m *testing.M) {
@@ -61,7 +61,7 @@ func TestWhatCouldNotHappen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var unknown *pipeline.UnknownError
+	var unknown *contract.UnknownError
 	for _, n := range c.Nodes {
 		if n == leader {
 			continue

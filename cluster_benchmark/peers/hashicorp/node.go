@@ -21,7 +21,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/peers"
 	"github.com/millrace/millrace/cluster_benchmark/peers/events/state"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Library settings that differ from the defaults.
@@ -194,14 +194,14 @@ func (n *node) apply(data []byte, timeout time.Duration) (raft.ApplyFuture, erro
 }
 
 // finish waits for a write's result.
-func finish(future raft.ApplyFuture) (pipeline.Result, error) {
+func finish(future raft.ApplyFuture) (contract.Result, error) {
 	switch err := future.Error(); {
 	case err == nil:
-		return pipeline.Result{LogID: peers.LogID(future.Response().(uint64), future.Index())}, nil
+		return contract.Result{LogID: peers.LogID(future.Response().(uint64), future.Index())}, nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		return pipeline.Result{}, err // refused before it was appended
+		return contract.Result{}, err // refused before it was appended
 	default:
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: err}
+		return contract.Result{}, &contract.UnknownError{Cause: err}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 	"github.com/millrace/millrace/cluster_benchmark/target"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Open opens a target.
@@ -148,10 +148,10 @@ func CloseWithWritesInFlight(t *testing.T, c target.Target, isRefusal func(error
 		wg.Go(func() {
 			for {
 				_, err := p.Propose(context.Background(), nil)
-				if errors.Is(err, pipeline.ErrStopped) {
+				if errors.Is(err, contract.ErrStopped) {
 					return
 				}
-				if err != nil && !isRefusal(err) && !errors.As(err, new(*pipeline.UnknownError)) {
+				if err != nil && !isRefusal(err) && !errors.As(err, new(*contract.UnknownError)) {
 					t.Errorf("%v, want ErrStopped", err)
 					return
 				}

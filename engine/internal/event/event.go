@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -154,7 +155,7 @@ func (s *Stream[E]) Close() {
 		h.live.Add(-1)
 	}
 	h.mu.Unlock()
-	s.end(fmt.Errorf("the stream of events was closed: %w", pipeline.ErrStopped))
+	s.end(fmt.Errorf("the stream of events was closed: %w", contract.ErrStopped))
 	s.mu.Lock()
 	s.queue = nil
 	s.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 func all(int) bool { return true }
@@ -52,7 +52,7 @@ func TestStreamThatIsClosed(t *testing.T) {
 	s.Close()
 	s.Close()
 	for range cap(waits) {
-		if err := <-waits; !errors.Is(err, pipeline.ErrStopped) {
+		if err := <-waits; !errors.Is(err, contract.ErrStopped) {
 			t.Errorf("whoever waited for a stream that is closed: %v", err)
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal"
 )
 
 // wire is a transport that is driven by the test.
 type wire struct {
-	pipeline.Transport
+	contract.Transport
 	link  codec.Link
 	peers []codec.Node
 }
@@ -136,7 +136,7 @@ func TestLogsAreClosedOneByOne(t *testing.T) {
 	t.Parallel()
 	shared := memory{wal.NewMemory()}
 	flushed := map[codec.GroupID]uint64{}
-	write := func(l *Log, group codec.GroupID) pipeline.GroupLog {
+	write := func(l *Log, group codec.GroupID) contract.GroupLog {
 		t.Helper()
 		g, _, err := l.Group(group, func(seq uint64, err error) { flushed[group] = seq })
 		if err != nil {
@@ -159,7 +159,7 @@ func TestLogsAreClosedOneByOne(t *testing.T) {
 
 type memory struct{ *wal.Memory }
 
-func (m memory) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (m memory) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	return m.Memory.Group(id, flushed)
 }
 

@@ -5,14 +5,14 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/optional"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Groups returns the groups in a log, and which of them were removed. It returns none for a custom
 // log that can't list its groups.
-func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
+func Groups(log contract.Log) (all, removed []codec.GroupID) {
 	if l, ok := log.(optional.GroupLister); ok {
 		return l.Groups(), l.GroupsRemoved()
 	}
@@ -20,14 +20,14 @@ func Groups(log pipeline.Log) (all, removed []codec.GroupID) {
 }
 
 // RegisterGroups tells the registry the groups in a log, if the log can list them.
-func RegisterGroups(log pipeline.Log, registry *identity.Registry) {
+func RegisterGroups(log contract.Log, registry *identity.Registry) {
 	if l, ok := log.(optional.GroupLister); ok {
 		registry.SetGroups(l.Groups())
 	}
 }
 
 // Has is [Groups] for one group. With the engine's own logs, it does not visit the others.
-func Has(log pipeline.Log, group codec.GroupID) (has, removed bool) {
+func Has(log contract.Log, group codec.GroupID) (has, removed bool) {
 	if l, ok := log.(optional.GroupFinder); ok {
 		return l.HasGroup(group)
 	}
@@ -36,7 +36,7 @@ func Has(log pipeline.Log, group codec.GroupID) (has, removed bool) {
 }
 
 // Held returns the groups in a log that were not removed.
-func Held(log pipeline.Log) []codec.GroupID {
+func Held(log contract.Log) []codec.GroupID {
 	all, _ := Groups(log)
 	return slices.DeleteFunc(all, func(group codec.GroupID) bool {
 		_, removed := Has(log, group)
@@ -46,7 +46,7 @@ func Held(log pipeline.Log) []codec.GroupID {
 
 // Remove removes a group that is not open from the log, and returns once that is durable. If the
 // log fails, Remove also passes the error to failed.
-func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, failed func(error)) error {
+func Remove(log contract.Log, registry *identity.Registry, group codec.GroupID, failed func(error)) error {
 	// The log may report a failure in addition to the result that is awaited.
 	durable := make(chan error, 2)
 	g, state, err := log.Group(group, func(seq uint64, err error) {
@@ -80,15 +80,15 @@ func Remove(log pipeline.Log, registry *identity.Registry, group codec.GroupID, 
 //
 // Owner: the group's node, which opens and closes it.
 type Log struct {
-	pipeline.Log                   // the shared one
-	group        pipeline.GroupLog // nil before Group has returned it
+	contract.Log                   // the shared one
+	group        contract.GroupLog // nil before Group has returned it
 }
 
 // NewLog returns the part of a group that is not open.
-func NewLog(shared pipeline.Log) *Log { return &Log{Log: shared} }
+func NewLog(shared contract.Log) *Log { return &Log{Log: shared} }
 
-// Group implements [pipeline.Log].
-func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+// Group implements [contract.Log].
+func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(id, flushed)
 	if err == nil {
 		l.group = group
@@ -96,7 +96,7 @@ func (l *Log) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.Gro
 	return group, state, err
 }
 
-// Close implements [pipeline.Log]. It makes everything that the group has submitted durable, and
+// Close implements [contract.Log]. It makes everything that the group has submitted durable, and
 // leaves the shared log open, so that the group can be opened again.
 func (l *Log) Close() error {
 	group := l.group

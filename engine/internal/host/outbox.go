@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Outbox collects the packets of several groups, so that those for the same peer go out in one
@@ -12,7 +12,7 @@ import (
 //
 // Owner: one worker of the host.
 type Outbox struct {
-	transport pipeline.Transport
+	transport contract.Transport
 	peers     []peerBox
 	flushes   uint
 }
@@ -26,7 +26,7 @@ type peerBox struct {
 }
 
 // NewOutbox returns an empty outbox for a transport.
-func NewOutbox(to pipeline.Transport) *Outbox { return &Outbox{transport: to} }
+func NewOutbox(to contract.Transport) *Outbox { return &Outbox{transport: to} }
 
 // Send copies the packets, to be sent by the next Flush.
 func (o *Outbox) Send(lane codec.Lane, packets []codec.Packet) {

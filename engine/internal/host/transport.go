@@ -10,15 +10,15 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/identity"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Network is a transport that several groups share. [Network.Group] returns the transport of one of
 // them.
 type Network struct {
-	shared  pipeline.Transport
+	shared  contract.Transport
 	members sync.Map // from codec.GroupID to *Transport
 	strays  atomic.Uint64
 	// Stray receives a packet for a group that is not open here, unless the network has answered
@@ -35,7 +35,7 @@ type Network struct {
 }
 
 // NewNetwork returns a network on a transport that has not been started.
-func NewNetwork(shared pipeline.Transport) *Network {
+func NewNetwork(shared contract.Transport) *Network {
 	return &Network{shared: shared, told: map[codec.NodeID]*list.List{}}
 }
 
@@ -144,7 +144,7 @@ func (n *Network) Close() error { return n.shared.Close() }
 
 // Transport is one group's part of a [Network].
 type Transport struct {
-	pipeline.Transport // the shared one
+	contract.Transport // the shared one
 	network            *Network
 	group              codec.GroupID
 	// link is set before the group becomes one of the network's members.
@@ -172,7 +172,7 @@ func (n *Network) Group(group codec.GroupID) *Transport {
 	return &Transport{Transport: n.shared, network: n, group: group}
 }
 
-// Start implements [pipeline.Transport]. Of the link, only Deliver, Down, Ended, Refused and
+// Start implements [contract.Transport]. Of the link, only Deliver, Down, Ended, Refused and
 // Untrusted are used. It fails if the group already has a transport that was started and not
 // closed.
 func (t *Transport) Start(link codec.Link) error {
@@ -190,7 +190,7 @@ func (t *Transport) Start(link codec.Link) error {
 // ErrOpen is returned for a group that is already open.
 var ErrOpen = errors.New("already open")
 
-// SetPeers implements [pipeline.Transport]. The shared transport is connected to the peers of all
+// SetPeers implements [contract.Transport]. The shared transport is connected to the peers of all
 // groups.
 func (t *Transport) SetPeers(peers []codec.Node) {
 	t.network.connect(t, peers)
@@ -223,7 +223,7 @@ func (n *Network) connect(t *Transport, peers []codec.Node) {
 	n.shared.SetPeers(nodes)
 }
 
-// Close implements [pipeline.Transport]. The connections stay, except to peers that no other group
+// Close implements [contract.Transport]. The connections stay, except to peers that no other group
 // has.
 func (t *Transport) Close() error {
 	// If Start failed with ErrOpen, the entry belongs to another transport and must stay.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // scripted is a member that does what a test says. Unlike [busyMember], it doesn't look for news
@@ -54,7 +54,7 @@ func (m *scripted) End() { m.ends++ }
 
 // sender is a transport that calls a function for each Send.
 type sender struct {
-	pipeline.Transport
+	contract.Transport
 	send func()
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // busyMember checks how workers drive a member: it takes what was posted, as a member empties its
@@ -144,7 +144,7 @@ func TestDeadlinesAreKept(t *testing.T) {
 
 // sent records the calls of Send.
 type sent struct {
-	pipeline.Transport
+	contract.Transport
 	calls []codec.Packet // the first packet of each
 	sizes []int
 }
@@ -174,7 +174,7 @@ func TestPacketsLeaveTogether(t *testing.T) {
 
 // recorder keeps the stamps of all packets, by stream.
 type recorder struct {
-	pipeline.Transport
+	contract.Transport
 	stamps [codec.LaneEnd][]int64
 }
 

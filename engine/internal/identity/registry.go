@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 const (
@@ -131,7 +132,7 @@ func (r *Registry) connect(id codec.NodeID, disk codec.Incarnation) (news bool, 
 		want = use.named
 	}
 	if want != disk {
-		return false, &IncarnationError{Node: id, Seen: want, Got: disk}
+		return false, &contract.IncarnationError{Node: id, Seen: want, Got: disk}
 	}
 	save := use.member || (use.founding && r.numSaved() < savedMax)
 	if known != nil && known.disk == disk && (known.saved || !save) {

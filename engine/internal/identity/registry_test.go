@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/wal"
 )
@@ -95,8 +96,8 @@ func TestPeersAreKnownByTheirFirstIncarnation(t *testing.T) {
 	if !slices.Equal(changed, []codec.NodeID{2}) {
 		t.Errorf("told of changes for %v, want node 2", changed)
 	}
-	var other *IncarnationError
-	if err := b.Registry().Verify(2, codec.Incarnation{7}); !errors.As(err, &other) || *other != (IncarnationError{2, codec.Incarnation{2}, codec.Incarnation{7}}) {
+	var other *contract.IncarnationError
+	if err := b.Registry().Verify(2, codec.Incarnation{7}); !errors.As(err, &other) || *other != (contract.IncarnationError{Node: 2, Seen: codec.Incarnation{2}, Got: codec.Incarnation{7}}) {
 		t.Errorf("another incarnation: %v", err)
 	}
 	mustVerify(t, b.Registry(), 3)
@@ -146,7 +147,7 @@ func TestUnknownPeersAreAccepted(t *testing.T) {
 	if len(log.done) != 0 {
 		t.Errorf("%d saved", len(log.done))
 	}
-	if err := b.Registry().Verify(first+count-1, codec.Incarnation{2}); !errors.As(err, new(*IncarnationError)) {
+	if err := b.Registry().Verify(first+count-1, codec.Incarnation{2}); !errors.As(err, new(*contract.IncarnationError)) {
 		t.Errorf("an unknown peer with another incarnation: %v", err)
 	}
 }
@@ -188,8 +189,8 @@ func TestMembershipNamesIncarnations(t *testing.T) {
 		t.Fatalf("mismatched %v, want node 3, which was known by another incarnation", mismatched)
 	}
 	for id := codec.NodeID(2); id <= 3; id++ {
-		var other *IncarnationError
-		if err := b.Registry().Verify(id, second); !errors.As(err, &other) || *other != (IncarnationError{id, first, second}) {
+		var other *contract.IncarnationError
+		if err := b.Registry().Verify(id, second); !errors.As(err, &other) || *other != (contract.IncarnationError{Node: id, Seen: first, Got: second}) {
 			t.Errorf("node %d with another disk: %v", id, err)
 		}
 		if err := b.Registry().Verify(id, first); err != nil {
@@ -256,7 +257,7 @@ func TestMembershipOfOneGroupLeavesTheOthers(t *testing.T) {
 	if err := r.Verify(2, ours); err != nil || first.OtherDisk(2) != nil || second.OtherDisk(2) == nil {
 		t.Errorf("the peer of group 1: %v; another one for group 1: %v, for group 2: %v", err, first.OtherDisk(2), second.OtherDisk(2))
 	}
-	var other *IncarnationError
+	var other *contract.IncarnationError
 	if err := r.Verify(2, theirs); !errors.As(err, &other) || other.Seen != ours {
 		t.Errorf("another data directory of a member of group 1, which group 2 names: %v", err)
 	}
@@ -275,7 +276,7 @@ func TestEmptyDiskOfAnotherGroupsMember(t *testing.T) {
 	r := NewRegistry(1, wal.NewMemory())
 	open(r, 1, one, three)
 	second := open(r, 2, one, codec.Node{ID: 2, Incarnation: codec.Incarnation{2}})
-	if err := r.Verify(2, codec.Incarnation{7}); !errors.As(err, new(*IncarnationError)) {
+	if err := r.Verify(2, codec.Incarnation{7}); !errors.As(err, new(*contract.IncarnationError)) {
 		t.Errorf("an empty disk: %v", err)
 	}
 	if second.OtherDisk(2) == nil {

@@ -3,12 +3,12 @@ package node
 import (
 	"time"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/storage"
-	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -18,14 +18,14 @@ import (
 // Owner: the goroutine that starts the member, then its rounds, then the one that closes it.
 type Life struct {
 	Files     *storage.Group
-	GroupLog  pipeline.GroupLog
+	GroupLog  contract.GroupLog
 	Snapshots *snapshots.Group
 	Metadata  *identity.Metadata
 	Member    *replica.Replica
 	Applier   *pipeline.Applier
 
 	driver    Driver
-	transport pipeline.Transport
+	transport contract.Transport
 	intake    *pipeline.Intake
 }
 
@@ -33,14 +33,14 @@ type Life struct {
 type Config struct {
 	Replica   replica.Config
 	Snapshots snapshots.Config      // the storage adds where the files are
-	Machine   pipeline.StateMachine // nil for a witness
+	Machine   contract.StateMachine // nil for a witness
 	ApplyTime func(time.Duration)   // may be nil
 	// ResultDropped may be nil; see [pipeline.ApplierEvents].
-	ResultDropped func(id session.ID, serial uint64, data []byte)
+	ResultDropped func(id contract.SessionID, serial uint64, data []byte)
 
 	Storage   *storage.Storage
 	Registry  *identity.Registry
-	Transport pipeline.Transport // is started by the driver, and closed with the member
+	Transport contract.Transport // is started by the driver, and closed with the member
 	Intake    *pipeline.Intake
 	Env       snapshots.Env
 
@@ -59,7 +59,7 @@ type Driver interface {
 	Now() consensus.Instant
 	// Post changes the inbox of the next round. It returns false once the member has ended.
 	Post(change func(*replica.Inbox)) bool
-	// Flushed is the callback of the group's log; see [pipeline.Log].
+	// Flushed is the callback of the group's log; see [contract.Log].
 	Flushed(seq uint64, err error)
 	// ApplierFailed is called when the state machine has failed, before callers get that error.
 	ApplierFailed(error)

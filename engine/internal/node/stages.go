@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/replica"
@@ -37,7 +38,7 @@ type sentFrame struct {
 // Submitted records a batch that became a frame, before the frame goes anywhere.
 func (s *Stages) Submitted(meta codec.FrameMeta, traces pipeline.Traces) {
 	now := time.Now()
-	traces.Pass(pipeline.StageIntake, now)
+	traces.Pass(contract.StageIntake, now)
 	s.open = append(s.open, tracedFrame{meta, traces, now})
 }
 
@@ -63,8 +64,8 @@ func (s *Stages) Timed(frame codec.Frame) func(written, durable time.Time) {
 	}
 	traces, at := f.traces, f.at
 	return func(written, durable time.Time) {
-		traces.Tell(pipeline.StageTime{Stage: pipeline.StageWALWrite, Duration: written.Sub(at), End: written})
-		traces.Tell(pipeline.StageTime{Stage: pipeline.StageWALSync, Duration: durable.Sub(written), End: durable})
+		traces.Tell(contract.StageTime{Stage: contract.StageWALWrite, Duration: written.Sub(at), End: written})
+		traces.Tell(contract.StageTime{Stage: contract.StageWALSync, Duration: durable.Sub(written), End: durable})
 	}
 }
 
@@ -117,7 +118,7 @@ func (s *Stages) answered(p *codec.Packet, vote codec.Vote, now consensus.Instan
 	}
 	frames, n := s.inFlight[p.Node], 0
 	for n < len(frames) && frames[n].last <= m.Log.Index {
-		frames[n].traces.Tell(pipeline.StageTime{Stage: pipeline.StageNetwork, Duration: time.Duration(now - frames[n].at), Peer: p.Node, End: time.Now()})
+		frames[n].traces.Tell(contract.StageTime{Stage: contract.StageNetwork, Duration: time.Duration(now - frames[n].at), Peer: p.Node, End: time.Now()})
 		n++
 	}
 	if n > 0 {
@@ -136,7 +137,7 @@ func (s *Stages) Committed(index codec.Index) {
 	}
 	now := time.Now()
 	for i := range n {
-		s.open[i].traces.Pass(pipeline.StageQuorum, now)
+		s.open[i].traces.Pass(contract.StageQuorum, now)
 	}
 	s.open = slices.Delete(s.open, 0, n)
 }

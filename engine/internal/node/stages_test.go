@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/clock"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
@@ -15,9 +16,9 @@ import (
 // happen to a connection.
 func TestStageOfTheNetwork(t *testing.T) {
 	t.Parallel()
-	var told []pipeline.StageTime
+	var told []contract.StageTime
 	in, err := pipeline.NewIntake(pipeline.IntakeConfig{Sampling: pipeline.Sampling{
-		Observe: func(st pipeline.StageTime) { told = append(told, st) }, Interval: time.Nanosecond,
+		Observe: func(st contract.StageTime) { told = append(told, st) }, Interval: time.Nanosecond,
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +28,7 @@ func TestStageOfTheNetwork(t *testing.T) {
 	var s Stages
 	now := clock.New(nil)
 	submit := func(first codec.Index) codec.FrameMeta {
-		if err := in.ProposeAsync(nil, func(pipeline.Result, error) {}); err != nil {
+		if err := in.ProposeAsync(nil, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		meta := codec.FrameMeta{Leader: leader, Kind: codec.EntryNormal, First: first, Count: 1, Size: codec.FrameHeaderSize, HeaderOnly: true}
@@ -52,7 +53,7 @@ func TestStageOfTheNetwork(t *testing.T) {
 		t.Helper()
 		var got []codec.NodeID
 		for _, st := range told {
-			if st.Stage == pipeline.StageNetwork {
+			if st.Stage == contract.StageNetwork {
 				got = append(got, st.Peer)
 			}
 		}

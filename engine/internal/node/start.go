@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/replica"
@@ -93,7 +94,7 @@ func (l *Life) Abandon() (err error) {
 		l.Metadata.Close()
 	}
 	if l.Snapshots != nil {
-		l.Snapshots.Stop(pipeline.ErrStopped)
+		l.Snapshots.Stop(contract.ErrStopped)
 		l.driver.AwaitJobs()
 		err = l.Snapshots.Close()
 	}
@@ -163,7 +164,7 @@ func (s *starting) pickSnapshot() error {
 // contents, as after an import, its state would differ from that of other nodes.
 func (s *starting) checkUnusedSnapshots() error {
 	sm, place := s.cfg.Machine, &s.cfg.Snapshots
-	if _, can := sm.(pipeline.Snapshotter); can || sm == nil || place.Dir == "" {
+	if _, can := sm.(contract.Snapshotter); can || sm == nil || place.Dir == "" {
 		return nil
 	}
 	if err := offline.MustBeEmpty(place.FS, filepath.Join(place.Dir, fmt.Sprint(place.Group))); err != nil {

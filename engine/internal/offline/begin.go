@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/snapshots"
@@ -21,7 +22,7 @@ import (
 // State is the state with which a group begins.
 type State struct {
 	Group   codec.GroupID
-	Machine pipeline.Snapshotter
+	Machine contract.Snapshotter
 	Reader  io.Reader
 	At      codec.Index       // the log begins after it
 	Clock   []byte            // from [pipeline.OnlyTime]; nil for no time
@@ -38,7 +39,7 @@ type State struct {
 // index and member.
 //
 // Each state passes through its state machine. That checks it, and gives the snapshot of an
-// [pipeline.OnDisk] its log ID.
+// [contract.OnDisk] its log ID.
 func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
 	if err := t.ClearUnfinished(fsys); err != nil {
 		return err
@@ -92,8 +93,8 @@ func inGroup(group codec.GroupID, groups int, err error) error {
 
 // mustBeUnused protects the database of a node whose directory was mistyped. One that holds nothing
 // but an import may be replaced, so that an import can be repeated.
-func mustBeUnused(sm pipeline.StateMachine) error {
-	disk, onDisk := sm.(pipeline.OnDisk)
+func mustBeUnused(sm contract.StateMachine) error {
+	disk, onDisk := sm.(contract.OnDisk)
 	if !onDisk {
 		return nil
 	}

@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"

@@ -11,9 +11,9 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
 	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"

@@ -9,19 +9,19 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
 // textMachine is a state machine that can only be restored and captured.
 type textMachine struct {
-	pipeline.StateMachine
+	contract.StateMachine
 	strings.Reader
 }
 
-func (m *textMachine) Snapshot() (pipeline.SnapshotSource, error) { return m, nil }
+func (m *textMachine) Snapshot() (contract.SnapshotSource, error) { return m, nil }
 func (m *textMachine) Close() error                               { return nil }
 
 func (m *textMachine) Restore(r io.Reader) error {

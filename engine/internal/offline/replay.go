@@ -7,8 +7,9 @@ import (
 	"io"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -20,7 +21,7 @@ type Replayed struct {
 }
 
 // Replay gives the node's data to a state machine, through the applier of a running node.
-func (n Source) Replay(ctx context.Context, sm pipeline.StateMachine) (done Replayed, err error) {
+func (n Source) Replay(ctx context.Context, sm contract.StateMachine) (done Replayed, err error) {
 	s, err := OpenMember(vfs.OS{}, n)
 	if err != nil {
 		return done, err
@@ -35,7 +36,7 @@ func (n Source) Replay(ctx context.Context, sm pipeline.StateMachine) (done Repl
 	}
 	var failure error
 	applier, err := pipeline.NewApplier(sm, pipeline.ApplierStart{
-		Manual: true, Collector: collector, Node: s.Files.Owner.Node, Compare: pipeline.CompareAsRecorded,
+		Manual: true, Collector: collector, Node: s.Files.Owner.Node, Compare: contract.CompareAsRecorded,
 	}, pipeline.ApplierEvents{Room: func() {}, Failed: func(err error) { failure = err }})
 	if err != nil {
 		return done, err
@@ -45,7 +46,7 @@ func (n Source) Replay(ctx context.Context, sm pipeline.StateMachine) (done Repl
 		applier.Pump()
 		done.Last, done.Agreed = applier.AppliedID(), applier.Agreed()
 		if d := applier.Difference(); failure == nil && d != (pipeline.Span{}) {
-			return &pipeline.DivergedError{Node: s.Files.Owner.Node, First: d.First, Last: d.Last}
+			return &contract.DivergedError{Node: s.Files.Owner.Node, First: d.First, Last: d.Last}
 		}
 		return errors.Join(failure, ctx.Err())
 	}
@@ -76,7 +77,7 @@ func (n Source) Replay(ctx context.Context, sm pipeline.StateMachine) (done Repl
 	return done, err
 }
 
-func (s *Member) checkReplay(sm pipeline.StateMachine) error {
+func (s *Member) checkReplay(sm contract.StateMachine) error {
 	if err := s.Lacks(); err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func (s *Member) checkReplay(sm pipeline.StateMachine) error {
 		return fault.Argument("StoppedNode.Replay", "a node whose state is only in the files of its state machine",
 			"one with a whole log, or with a snapshot from Export")
 	}
-	disk, onDisk := sm.(pipeline.OnDisk)
+	disk, onDisk := sm.(contract.OnDisk)
 	if !onDisk {
 		return nil
 	}

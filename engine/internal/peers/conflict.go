@@ -4,9 +4,9 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/internal/identity"
 )
 
 // Conflict says why a peer and this member can't work together. Greater values are more certain.
@@ -59,14 +59,14 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	return isNew
 }
 
-func (t *Table) conflictError(id codec.NodeID, divergedAt codec.LogID) *OtherClusterError {
-	return &OtherClusterError{Node: id, ClusterID: t.clusterID, Want: t.clusterID, Entry: divergedAt}
+func (t *Table) conflictError(id codec.NodeID, divergedAt codec.LogID) *contract.OtherClusterError {
+	return &contract.OtherClusterError{Node: id, ClusterID: t.clusterID, Want: t.clusterID, Entry: divergedAt}
 }
 
 // NoteRefused records that a connection with a peer was refused for a lasting reason.
 func (t *Table) NoteRefused(id codec.NodeID, cause error) {
 	t.member.Refused(id, cause)
-	var wrongDisk *identity.IncarnationError
+	var wrongDisk *contract.IncarnationError
 	if errors.As(cause, &wrongDisk) && wrongDisk.Node == t.cfg.Node {
 		t.add(id).conflict.raise(OtherDisk, cause)
 	}

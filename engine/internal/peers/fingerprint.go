@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -165,7 +166,7 @@ func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 		return
 	}
 	if info.Kind != control.KindOf(n.Witness) {
-		err := &WitnessError{Node: n.ID, Opened: !n.Witness, Member: n.Witness, LogID: t.member.Status().MemberAt}
+		err := &contract.WitnessError{Node: n.ID, Opened: !n.Witness, Member: n.Witness, LogID: t.member.Status().MemberAt}
 		t.member.Refused(n.ID, err)
 		if !p.cluster.wrongKind {
 			p.cluster.wrongKind = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
@@ -46,7 +47,7 @@ func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 		t.Fatal("the leader transfers before its state machine has hung for DiskStallTimeout")
 	}
 	g.until("another member leads", func() bool { return g.newLeader(leader) != nil })
-	var stall *ApplyStallError
+	var stall *contract.ApplyStallError
 	for _, n := range noticesOf[event.RoleChanged](leader) {
 		errors.As(n.Cause, &stall)
 	}

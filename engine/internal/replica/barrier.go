@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -69,7 +70,7 @@ func (b *barrier) appendEntry(r *Replica) (done, stepped bool) {
 func (b *barrier) abandon(r *Replica, cause error) {
 	// An entry that was appended may still be committed.
 	if !b.id.IsZero() {
-		cause = &pipeline.UnknownError{LogID: b.id, Cause: cause}
+		cause = &contract.UnknownError{LogID: b.id, Cause: cause}
 	}
 	r.answerFailed(b.Caller, cause)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/admission"
 	"github.com/millrace/millrace/internal/futile"
@@ -17,7 +18,7 @@ import (
 func propose(t *testing.T, m *member, proposals ...string) {
 	t.Helper()
 	for _, data := range proposals {
-		if err := m.proposed.ProposeAsync([]byte(data), func(_ pipeline.Result, err error) {
+		if err := m.proposed.ProposeAsync([]byte(data), func(_ contract.Result, err error) {
 			if err != nil {
 				t.Error(err)
 			}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -14,7 +15,7 @@ type counting struct{ rounds, steps int }
 func (c *counting) Stepped(*consensus.Input, *consensus.Output) { c.steps++ }
 func (*counting) Proposed(codec.FrameMeta, pipeline.Traces)     {}
 func (*counting) Committed(codec.Index)                         {}
-func (*counting) Forwarded(TraceParent, string, int) (func(pipeline.StageTime), func(codec.LogID, error)) {
+func (*counting) Forwarded(contract.TraceParent, string, int) (func(contract.StageTime), func(codec.LogID, error)) {
 	return nil, nil
 }
 
@@ -31,7 +32,7 @@ func (g *group) count() *counting {
 // engine does. Time stands still.
 func (g *group) write(leader *member, data []byte, c *counting) {
 	done := false
-	if err := leader.Propose(&pipeline.Proposal{Data: data, Kind: codec.EntryNormal}, func(_ pipeline.Result, err error) {
+	if err := leader.Propose(&pipeline.Proposal{Data: data, Kind: codec.EntryNormal}, func(_ contract.Result, err error) {
 		if done = true; err != nil {
 			g.t.Fatal(err)
 		}

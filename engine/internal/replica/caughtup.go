@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 )
 
@@ -39,7 +40,7 @@ func (c *caughtUp) advance(r *Replica) (done, stepped bool) {
 		}
 		c.behind = err
 		// Waiting is useless only for a node that is no member, or that can never catch up.
-		if !errors.Is(err, consensus.ErrNotMember) {
+		if !errors.Is(err, contract.ErrNotMember) {
 			err = c.blockedBy(r, id)
 		}
 		if err != nil {
@@ -59,7 +60,7 @@ func (r *Replica) checkCaughtUp(id codec.NodeID) error {
 	}
 	switch p := r.peer(id); {
 	case p == nil:
-		return fmt.Errorf("node %d: %w", id, consensus.ErrNotMember)
+		return fmt.Errorf("node %d: %w", id, contract.ErrNotMember)
 	case !p.CaughtUp:
 		return &consensus.BehindError{Node: id, Match: p.Match, Last: r.status.LastLog.Index}
 	}

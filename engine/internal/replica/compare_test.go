@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
@@ -26,7 +27,7 @@ func (g *group) submit(leader *member, data string) {
 // TestLostMessagesAboutStates: a member that differs repeats that until it has its answer.
 func TestLostMessagesAboutStates(t *testing.T) {
 	t.Parallel()
-	g := newComparingGroup(t, 3, pipeline.CompareResults)
+	g := newComparingGroup(t, 3, contract.CompareResults)
 	_, leader, _ := g.lead()
 	odd := g.members[3]
 	odd.odd = true
@@ -42,7 +43,7 @@ func TestLostMessagesAboutStates(t *testing.T) {
 	}
 	g.lost = nil
 	g.pass(5 * timeout)
-	if told := noticesOf[event.StatesDiverged](leader); !errors.As(odd.Failure(), new(*DivergedError)) || len(told) != 1 {
+	if told := noticesOf[event.StatesDiverged](leader); !errors.As(odd.Failure(), new(*contract.DivergedError)) || len(told) != 1 {
 		t.Errorf("the member stops with %v, and the leader tells %+v", odd.Failure(), told)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -11,7 +12,7 @@ import (
 func (g *group) submitEach(leader *member, lines ...string) {
 	g.t.Helper()
 	for _, line := range lines {
-		if err := leader.Propose(&pipeline.Proposal{Data: []byte(line)}, func(pipeline.Result, error) {}); err != nil {
+		if err := leader.Propose(&pipeline.Proposal{Data: []byte(line)}, func(contract.Result, error) {}); err != nil {
 			g.t.Fatal(err)
 		}
 		g.pass(timeout / 10)

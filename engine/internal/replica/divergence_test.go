@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -88,7 +89,7 @@ func TestFollowerRejectsDivergedLeader(t *testing.T) {
 	g.pass(5 * timeout)
 	contradict(leader.id)
 	contradict(third.id)
-	if err := follower.table.Excluded(); !errors.As(err, new(*OtherClusterError)) || follower.Failure() != nil {
+	if err := follower.table.Excluded(); !errors.As(err, new(*contract.OtherClusterError)) || follower.Failure() != nil {
 		t.Fatalf("with no other candidate it is excluded by %v, and stops with %v", err, follower.Failure())
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/internal/session"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // entryTimes decides when a leader writes the time to the log; [timekeeper] decides which time. The
@@ -290,7 +290,7 @@ func (t *trusting) advance(r *Replica) (done, stepped bool) {
 
 func (t *trusting) abandon(r *Replica, cause error) {
 	if !t.entry.IsZero() {
-		cause = &pipeline.UnknownError{LogID: t.entry, Cause: cause}
+		cause = &contract.UnknownError{LogID: t.entry, Cause: cause}
 	}
 	r.answerFailed(t.Caller, cause)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
@@ -218,7 +219,7 @@ func TestTrustClock(t *testing.T) {
 	g.wantTime(0)
 	g.members[1].inbox.Requests = []Request{TrustClock{&leader}}
 	g.pass(timeout)
-	if len(follower.errs) != 1 || !errors.As(follower.errs[0], new(*NotLeaderError)) {
+	if len(follower.errs) != 1 || !errors.As(follower.errs[0], new(*contract.NotLeaderError)) {
 		t.Errorf("a follower answers %v", follower.errs)
 	}
 	if len(leader.errs) != 1 || leader.errs[0] != nil || leader.results[0].LogID != g.members[1].Status().LastLog {
@@ -229,7 +230,7 @@ func TestTrustClock(t *testing.T) {
 	g.lost = func(codec.NodeID, *codec.Packet) bool { return true }
 	g.members[2].inbox.Requests = []Request{TrustClock{&cutOff}}
 	g.until("an answer without a quorum", func() bool { return len(cutOff.errs) > 0 })
-	if !errors.As(cutOff.errs[0], new(*pipeline.UnknownError)) {
+	if !errors.As(cutOff.errs[0], new(*contract.UnknownError)) {
 		t.Errorf("a leader without a quorum answers %v", cutOff.errs)
 	}
 }
@@ -306,7 +307,7 @@ func TestSessionsDoNotDelayANewLeader(t *testing.T) {
 	two, three := g.members[2], g.members[3]
 	two.slow, three.slow = true, true
 	open := pipeline.Proposal{Kind: codec.EntrySession, Data: Registration(7, 10, 0)}
-	if err := leader.Propose(&open, func(pipeline.Result, error) {}); err != nil {
+	if err := leader.Propose(&open, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	g.pass(timeout)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // disconnect cuts all connections from one node to another; packets are lost.
@@ -43,7 +44,7 @@ func TestProposalWithoutConnectionIsRefused(t *testing.T) {
 	f, a := forwarding1("x")
 	follower.inbox.Requests = append(follower.inbox.Requests, f)
 	g.until("the answer", func() bool { return len(a.errs) > 0 })
-	if refused := new(NotLeaderError); !errors.As(a.errs[0], &refused) || refused.Leader.ID != leader.id {
+	if refused := new(contract.NotLeaderError); !errors.As(a.errs[0], &refused) || refused.Leader.ID != leader.id {
 		t.Fatalf("answered %v, want a NotLeaderError that names node %d", a.errs[0], leader.id)
 	}
 	if !follower.forwarding.idle() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
@@ -126,7 +127,7 @@ func TestAnswersBehindAColdFrameAreBounded(t *testing.T) {
 	at := codec.LogID{Leader: codec.LeaderID{Term: 3, Node: 1}, Index: 40}
 	answer := func(to codec.NodeID, size int) codec.Message {
 		x := []Submitted{{answer: codec.Packet{Node: to}}}
-		fillAnswer(&x[0].answer, pipeline.Result{LogID: at, Data: make([]byte, size)}, nil, 1000)
+		fillAnswer(&x[0].answer, contract.Result{LogID: at, Data: make([]byte, size)}, nil, 1000)
 		r.submitted(x)
 		return x[0].answer.Message
 	}
@@ -151,20 +152,20 @@ func TestRefusalsKeepTheirMeaning(t *testing.T) {
 	window := &session.WindowError{Session: 9, Serial: 2000}
 	const taken = "another session has this id; register with a new one" // as other versions send it
 	for _, c := range []struct{ err, told error }{
-		{&pipeline.UnknownError{LogID: at, Cause: ErrLostLeadership}, &pipeline.UnknownError{LogID: at, Cause: &ForwardError{7, ErrLostLeadership.Error()}}},
-		{&NotLeaderError{Node: 7, Leader: codec.Node{ID: 2, Address: "a:1"}}, &NotLeaderError{Node: 7, Leader: codec.Node{ID: 2, Address: "a:1"}}},
-		{&LeadershipError{Node: 7, Want: want, Vote: codec.Vote{Leader: at.Leader}}, &LeadershipError{Node: 7, Want: want, Vote: codec.Vote{Leader: at.Leader}}},
-		{&pipeline.BusyError{What: "intake", Bytes: 5, Limit: 4}, &pipeline.BusyError{What: "node 7: intake", Bytes: 5, Limit: 4}},
-		{&session.ExpiredError{Session: 9}, &session.ExpiredError{Session: 9}},
-		{&session.AppliedError{Session: 9, Serial: 3, LogID: at}, &session.AppliedError{Session: 9, Serial: 3, LogID: at}},
-		{&session.AnsweredError{Session: 9, Serial: 3, Answered: 4}, &session.AnsweredError{Session: 9, Serial: 3, Answered: 4}},
-		{fmt.Errorf("so %w", pipeline.ErrStopped), &NotLeaderError{Node: 7}},
-		{consensus.ErrNotMember, &ForwardError{7, "not a member"}},
-		{errors.New(taken), fmt.Errorf("%w: %w", &ForwardError{7, taken}, session.ErrTaken)},
-		{window, &ForwardError{7, window.Error()}},
+		{&contract.UnknownError{LogID: at, Cause: ErrLostLeadership}, &contract.UnknownError{LogID: at, Cause: &contract.ForwardError{Node: 7, Text: ErrLostLeadership.Error()}}},
+		{&contract.NotLeaderError{Node: 7, Leader: codec.Node{ID: 2, Address: "a:1"}}, &contract.NotLeaderError{Node: 7, Leader: codec.Node{ID: 2, Address: "a:1"}}},
+		{&contract.LeadershipError{Node: 7, Want: want, Vote: codec.Vote{Leader: at.Leader}}, &contract.LeadershipError{Node: 7, Want: want, Vote: codec.Vote{Leader: at.Leader}}},
+		{&contract.BusyError{What: "intake", Bytes: 5, Limit: 4}, &contract.BusyError{What: "node 7: intake", Bytes: 5, Limit: 4}},
+		{&contract.SessionExpiredError{Session: 9}, &contract.SessionExpiredError{Session: 9}},
+		{&contract.AppliedError{Session: 9, Serial: 3, LogID: at}, &contract.AppliedError{Session: 9, Serial: 3, LogID: at}},
+		{&contract.SessionAnsweredError{Session: 9, Serial: 3, Answered: 4}, &contract.SessionAnsweredError{Session: 9, Serial: 3, Answered: 4}},
+		{fmt.Errorf("so %w", contract.ErrStopped), &contract.NotLeaderError{Node: 7}},
+		{contract.ErrNotMember, &contract.ForwardError{Node: 7, Text: "not a member"}},
+		{errors.New(taken), fmt.Errorf("%w: %w", &contract.ForwardError{Node: 7, Text: taken}, session.ErrTaken)},
+		{window, &contract.ForwardError{Node: 7, Text: window.Error()}},
 	} {
 		var p codec.Packet
-		fillAnswer(&p, pipeline.Result{}, c.err, 100)
+		fillAnswer(&p, contract.Result{}, c.err, 100)
 		refusal, err := codec.ReadRefusal(p.Data.Payload())
 		if err != nil || p.Message.Status != codec.StatusRefused {
 			t.Fatal(err)
@@ -214,7 +215,7 @@ func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	p.Message.Status = codec.StatusRefused
 	w.replied(&p)
 	w.replied(&p)
-	if a := r.work.Answers; len(a) != 1 || !errors.As(a[0].Err, new(*pipeline.UnknownError)) || !errors.Is(a[0].Err, codec.ErrVersion) {
+	if a := r.work.Answers; len(a) != 1 || !errors.As(a[0].Err, new(*contract.UnknownError)) || !errors.Is(a[0].Err, codec.ErrVersion) {
 		t.Errorf("answered %v", a)
 	}
 	if r.malformed != 1 || r.upstream.bytes != 0 || len(w.sent) != 0 {
@@ -235,7 +236,7 @@ func TestProposalWaitsForALeaderThatResumes(t *testing.T) {
 		answer := codec.Packet{Node: leader.id, Message: codec.Message{
 			Kind: codec.MessageForwardReply, Status: codec.StatusRefused, Group: 1, Vote: p.Message.Vote, Stream: p.Message.Stream, Stamp: p.Message.Stamp,
 		}}
-		fillAnswer(&answer, pipeline.Result{}, &NotLeaderError{Node: leader.id}, 1000)
+		fillAnswer(&answer, contract.Result{}, &contract.NotLeaderError{Node: leader.id}, 1000)
 		follower.inbox.Packets = append(follower.inbox.Packets, answer)
 		return true
 	}

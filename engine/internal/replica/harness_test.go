@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -31,7 +32,7 @@ type member struct {
 	*wal.MemoryGroup
 	*Replica
 	log        *wal.Memory
-	comparison pipeline.Comparison
+	comparison contract.Comparison
 	witness    bool
 	adjust     func(*Config) // may be nil
 	g          *group
@@ -61,7 +62,7 @@ func (m *member) Release(codec.Index) {}
 
 // lanes delivers packets to the other members.
 type lanes struct {
-	pipeline.Transport // only Send is called
+	contract.Transport // only Send is called
 	m                  *member
 }
 
@@ -82,8 +83,8 @@ func (l lanes) Connected(to codec.NodeID, _ codec.Lane) bool {
 	return l.m.g.apart == nil || !l.m.g.apart(l.m.id, to)
 }
 
-// Apply implements [pipeline.StateMachine].
-func (m *member) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+// Apply implements [contract.StateMachine].
+func (m *member) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i, e := range entries {
 		if m.forgetful {
 			continue
@@ -94,7 +95,7 @@ func (m *member) Apply(entries []pipeline.Entry, results []pipeline.Result) erro
 	return nil
 }
 
-// Digest implements [pipeline.Digester].
+// Digest implements [contract.Digester].
 func (m *member) Digest() uint64 {
 	n := uint64(len(m.applied))
 	if m.odd {
@@ -118,10 +119,10 @@ func (noSnapshots) Round()                        {}
 func (noSnapshots) Deadline() consensus.Instant   { return consensus.Never }
 
 // newGroup returns members that are not initialized.
-func newGroup(t testing.TB, size int) *group { return newComparingGroup(t, size, pipeline.CompareOff) }
+func newGroup(t testing.TB, size int) *group { return newComparingGroup(t, size, contract.CompareOff) }
 
 // newComparingGroup returns members that compare their states.
-func newComparingGroup(t testing.TB, size int, by pipeline.Comparison) *group {
+func newComparingGroup(t testing.TB, size int, by contract.Comparison) *group {
 	g := &group{t: t, members: map[codec.NodeID]*member{}}
 	logs := map[codec.NodeID]*wal.Memory{}
 	for id := codec.NodeID(1); id <= codec.NodeID(size); id++ {
@@ -282,11 +283,11 @@ func (g *group) lead() (_ *group, leader, follower *member) {
 
 // answers is a caller.
 type answers struct {
-	results []pipeline.Result
+	results []contract.Result
 	errs    []error
 }
 
-func (a *answers) Answer(r pipeline.Result, err error) {
+func (a *answers) Answer(r contract.Result, err error) {
 	a.results, a.errs = append(a.results, r), append(a.errs, err)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/internal/blocks"
 	"github.com/millrace/millrace/pipeline"
@@ -90,7 +91,7 @@ type ColdFrame struct {
 type Caller interface {
 	// Answer is called at the end of a round or by the applier. Only the first call counts. It must
 	// not block.
-	Answer(pipeline.Result, error)
+	Answer(contract.Result, error)
 }
 
 // Read asks for an index: a node that has applied everything up to it sees everything committed
@@ -206,7 +207,7 @@ type Forward struct {
 	// happen. Release is called when a peer or that queue has refused it.
 	Claim   func() bool
 	Release func()
-	Parent  TraceParent // the caller's span, if the leader should trace the proposal too; else zero
+	Parent  contract.TraceParent // the caller's span, if the leader should trace the proposal too; else zero
 	// TraceState is the tracestate of that span.
 	TraceState string
 	// Timeout is how long the caller will wait, 0 if unknown.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 )
 
@@ -236,7 +237,7 @@ func (r *Replica) CheckWitness() error {
 		return nil
 	}
 	if n, member := m.Node(r.cfg.Node); member && n.Witness != r.cfg.Witness {
-		return &WitnessError{
+		return &contract.WitnessError{
 			Node: n.ID, Opened: r.cfg.Witness, Member: n.Witness, LogID: r.core.Status().MemberAt,
 		}
 	}

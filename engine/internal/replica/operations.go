@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/internal/origin"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // operations holds the requests of callers that are in progress.
@@ -79,7 +79,7 @@ func (ops *operations) flushed(seq uint64) {
 		if w.seq > seq {
 			return false
 		}
-		ops.r.answer(w.to, pipeline.Result{}, nil)
+		ops.r.answer(w.to, contract.Result{}, nil)
 		return true
 	})
 }
@@ -107,7 +107,7 @@ func (ops *operations) deadline() consensus.Instant {
 func (ops *operations) end(cause error) {
 	// These writes were submitted, and may yet become durable.
 	for _, w := range ops.writes {
-		ops.r.answerFailed(w.to, &pipeline.UnknownError{Cause: cause})
+		ops.r.answerFailed(w.to, &contract.UnknownError{Cause: cause})
 	}
 	for _, op := range ops.open {
 		op.abandon(ops.r, cause)
@@ -154,7 +154,7 @@ func (c Command) begin(r *Replica) {
 	case r.out.Refused:
 		r.answerFailed(c.Caller, r.passOnRefusal())
 	default:
-		r.answer(c.Caller, pipeline.Result{}, nil)
+		r.answer(c.Caller, contract.Result{}, nil)
 	}
 }
 

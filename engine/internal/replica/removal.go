@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -32,7 +33,7 @@ type removal struct {
 	// gone has the nodes that have answered that query with [control.GroupGone].
 	gone []codec.NodeID
 	// removed is set once this member knows that it was removed.
-	removed *RemovedError
+	removed *contract.RemovedError
 }
 
 func (rm *removal) round() {
@@ -99,7 +100,7 @@ func (rm *removal) leaderRefused() {
 // so, or this node if it committed the entry as the leader. at is zero if the removal was concluded
 // from [control.GroupGone] answers.
 func (rm *removal) learn(at codec.LogID, from codec.NodeID) {
-	rm.removed = &RemovedError{Node: rm.r.cfg.Node, LogID: at, Group: rm.r.cfg.GroupInErrors}
+	rm.removed = &contract.RemovedError{Node: rm.r.cfg.Node, LogID: at, Group: rm.r.cfg.GroupInErrors}
 	rm.r.notice(event.NodeRemoved{Membership: at, ToldBy: from})
 	rm.r.requestRound() // callers no longer wait for a leader
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/identity"
@@ -45,7 +46,7 @@ func TestLostLeadershipLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.until("an answer", func() bool { return len(a.errs) == 1 })
-	if lost, ok := a.errs[0].(*pipeline.UnknownError); !ok || lost.LogID.IsZero() {
+	if lost, ok := a.errs[0].(*contract.UnknownError); !ok || lost.LogID.IsZero() {
 		t.Errorf("answered %v", a.errs[0])
 	}
 	if len(leader.proposals.watched) != 0 || leader.proposals.bytes != 0 {
@@ -170,7 +171,7 @@ func TestSilentLeaderIsForgotten(t *testing.T) {
 	if known() != 0 || follower.silentLeader() != leader.id || follower.Status().Leader != leader.id {
 		t.Errorf("after a long silence its leader is node %d, and the silent one is node %d", known(), follower.silentLeader())
 	}
-	var refused *NotLeaderError
+	var refused *contract.NotLeaderError
 	others := slices.DeleteFunc([]codec.NodeID{1, 2, 3}, func(id codec.NodeID) bool { return id == follower.id })
 	why := fmt.Sprintf("node %d, the last leader, does not respond; ", leader.id) + QuorumLacks(others)
 	if err := follower.RefuseAsNonLeader(); !errors.As(err, &refused) || refused.Leader.ID != 0 || refused.Why != why {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -69,7 +70,7 @@ func TestProbeComparesLogsThatShareALogID(t *testing.T) {
 	t.Parallel()
 	g, repeating, stale := repeatTerm(t)
 	for _, line := range []string{"three entries", "in one", "frame"} {
-		if err := repeating.Propose(&pipeline.Proposal{Data: []byte(line)}, func(pipeline.Result, error) {}); err != nil {
+		if err := repeating.Propose(&pipeline.Proposal{Data: []byte(line)}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/internal/brief"
 )
 
 // PublishedStatus is what a member knows about its leader, its membership and its removal, and so
@@ -56,7 +58,7 @@ type facts struct {
 	// awaitsReports is set while the member counts in no quorum because its disk was rolled back.
 	awaitsReports bool
 	// Removed is set once the member knows that it was removed from the cluster.
-	Removed *RemovedError
+	Removed *contract.RemovedError
 }
 
 // Has reports whether a node is a member.
@@ -169,7 +171,7 @@ func (l LiftFloor) begin(r *Replica) {
 
 // NotLeading returns the error for requests that only a leader can serve.
 func (s *PublishedStatus) NotLeading() error {
-	e := &NotLeaderError{Node: s.cfg.Node, Group: s.cfg.GroupInErrors}
+	e := &contract.NotLeaderError{Node: s.cfg.Node, Group: s.cfg.GroupInErrors}
 	if !s.Leads {
 		e.Leader = s.Leader
 	}
@@ -180,11 +182,11 @@ func (s *PublishedStatus) NotLeading() error {
 	return e
 }
 
-// removedOrExcludedError is a [NotLeaderError] of a member that will never have a leader.
+// removedOrExcludedError is a [contract.NotLeaderError] of a member that will never have a leader.
 // Its text is only the cause.
 type removedOrExcludedError struct {
 	error
-	notLeader *NotLeaderError
+	notLeader *contract.NotLeaderError
 }
 
 func (e *removedOrExcludedError) Unwrap() []error { return []error{e.error, e.notLeader} }
@@ -195,9 +197,9 @@ func (s *PublishedStatus) Awaits() string {
 		return fmt.Sprintf("the address of the leader, node %d", s.Leader.ID)
 	}
 	if why := s.Why(); why != "" {
-		return fmt.Sprintf("a leader of %s (%s)", Name(s.cfg.Node, s.cfg.GroupInErrors), why)
+		return fmt.Sprintf("a leader of %s (%s)", brief.Member(s.cfg.Node, s.cfg.GroupInErrors), why)
 	}
-	return "a leader of " + Name(s.cfg.Node, s.cfg.GroupInErrors)
+	return "a leader of " + brief.Member(s.cfg.Node, s.cfg.GroupInErrors)
 }
 
 // PublishedStatus returns this member's current status. It publishes nothing; rounds do that.

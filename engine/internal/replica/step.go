@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/internal/blocks"
@@ -208,14 +209,14 @@ func (r *Replica) noteRole(e *consensus.Event) (cause error) {
 func (r *Replica) endedBy(e consensus.Ending) error {
 	switch e {
 	case consensus.EndedQuorum:
-		return &QuorumError{
+		return &contract.QuorumError{
 			Node: r.cfg.Node, Leader: r.cfg.Node, Waited: r.cfg.ElectionTimeoutMin,
 			Group: r.cfg.GroupInErrors,
 		}
 	case consensus.EndedDisk:
-		return &DiskStallError{Node: r.cfg.Node, Waits: r.disk.waits(r.now)}
+		return &contract.DiskStallError{Node: r.cfg.Node, Waits: r.disk.waits(r.now)}
 	case consensus.EndedApply:
-		return &ApplyStallError{Node: r.cfg.Node, Waits: r.applyWatch.waited()}
+		return &contract.ApplyStallError{Node: r.cfg.Node, Waits: r.applyWatch.waited()}
 	}
 	return nil
 }

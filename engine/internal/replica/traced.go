@@ -2,22 +2,20 @@ package replica
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 )
 
-// TraceParent identifies a span.
-type TraceParent = control.TraceParent
-
 // TracedContext is the context of an asynchronous write whose trace the leader should continue.
 type TracedContext interface {
-	Span() (parent TraceParent, state string)
+	Span() (parent contract.TraceParent, state string)
 }
 
 // sendTrace tells the leader that a write in the next message belongs to a trace. A tracestate
 // that is too long is left out.
-func (u *upstream) sendTrace(number uint64, parent TraceParent, state string) {
-	if parent == (TraceParent{}) {
+func (u *upstream) sendTrace(number uint64, parent contract.TraceParent, state string) {
+	if parent == (contract.TraceParent{}) {
 		return
 	}
 	trace := control.TraceContext{Proposal: number, Parent: parent}

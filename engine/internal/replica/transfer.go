@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -94,7 +95,7 @@ func (t *transfer) failure(r *Replica) error {
 
 func (t *transfer) abandon(r *Replica, cause error) {
 	r.admitting.transfer.giveUp(r, t.writes)
-	r.answerFailed(t.Caller, &TransferError{Target: t.Target, Leader: t.leader, Cause: cause})
+	r.answerFailed(t.Caller, &contract.TransferError{Target: t.Target, Leader: t.leader, Cause: cause})
 }
 
 // deferCampaign holds back a leader's order to campaign (TimeoutNow in etcd/raft) until this member

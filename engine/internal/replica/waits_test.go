@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Each test here shows one wait of docs/flow-control.md, or one estimate of
@@ -30,7 +30,7 @@ func TestWritesWaitForATransfer(t *testing.T) {
 		t.Error("the write was admitted, want it in a wait list, where its caller can give up")
 	}
 	g.until("an answer", func() bool { return len(write.errs) > 0 })
-	var refusal *NotLeaderError
+	var refusal *contract.NotLeaderError
 	if !errors.As(write.errs[0], &refusal) || refusal.Leader.ID != target.id {
 		t.Errorf("the write got %v, want a refusal that names node %d", write.errs[0], target.id)
 	}
@@ -64,7 +64,7 @@ func TestFollowerKeepsToTheLimitOfAFullLeader(t *testing.T) {
 	const size, calls = 1000, 8
 	w := newForwarder(t)
 	w.call(1, size)
-	w.reply(0, &pipeline.BusyError{Bytes: size, Limit: size})
+	w.reply(0, &contract.BusyError{Bytes: size, Limit: size})
 	for range calls - 1 {
 		w.call(1, size)
 	}

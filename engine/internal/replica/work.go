@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
@@ -44,28 +45,28 @@ func (r *Replica) connectTo(peers []codec.Node) {
 	r.work.Peers = append([]codec.Node{}, peers...)
 }
 
-func (r *Replica) answer(to Caller, result pipeline.Result, err error) {
+func (r *Replica) answer(to Caller, result contract.Result, err error) {
 	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: result, Err: err})
 }
 
 func (r *Replica) answerDone(to Caller, id codec.LogID) {
-	r.answer(to, pipeline.Result{LogID: id}, nil)
+	r.answer(to, contract.Result{LogID: id}, nil)
 }
 
 // answerApplied answers once the state machine has applied everything that it was given so far.
 func (r *Replica) answerApplied(to Caller, id codec.LogID) {
-	answer := Answer{To: to, Result: pipeline.Result{LogID: id}, Applied: true}
+	answer := Answer{To: to, Result: contract.Result{LogID: id}, Applied: true}
 	r.work.Answers = append(r.work.Answers, answer)
 }
 
-func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, pipeline.Result{}, err) }
+func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, contract.Result{}, err) }
 
 func (r *Replica) answerRead(a ReadAnswer) { r.work.Reads = append(r.work.Reads, a) }
 
 // Answer is a result for a caller.
 type Answer struct {
 	To     Caller
-	Result pipeline.Result
+	Result contract.Result
 	Err    error
 	// Applied delays the answer until the state machine has applied everything it was given so far.
 	Applied bool
@@ -81,7 +82,7 @@ func (a *Answer) Give(applier *pipeline.Applier) {
 	to, result := a.To, a.Result
 	applier.Await(func(err error) {
 		if err != nil {
-			to.Answer(pipeline.Result{}, &pipeline.UnknownError{LogID: result.LogID, Cause: err})
+			to.Answer(contract.Result{}, &contract.UnknownError{LogID: result.LogID, Cause: err})
 			return
 		}
 		to.Answer(result, nil)

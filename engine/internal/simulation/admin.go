@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // admin makes the requests of administrators. Each class acts independently, so requests often
@@ -156,7 +156,7 @@ func (a *admin) put(n *node, in consensus.Input, done func(refused bool, reason 
 		return
 	}
 	a.s.note(70, uint64(n.id), uint64(in.Kind))
-	c := n.ask(func(_ pipeline.Result, err error) { done(err != nil, err) })
+	c := n.ask(func(_ contract.Result, err error) { done(err != nil, err) })
 	n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, replica.Command{Caller: c, Input: in}) })
 }
 
@@ -279,8 +279,8 @@ func (a *admin) settled(c Class, expected *codec.LogID, stale, refused bool, rea
 			a.s.violate("a valid change (%v) is refused: %v", c, reason)
 		}
 		return true
-	case errors.As(reason, new(*replica.NotLeaderError)), errors.Is(reason, consensus.ErrTermNotCommitted),
-		errors.Is(reason, consensus.ErrChangeInProgress), errors.Is(reason, consensus.ErrTransferInProgress), errors.Is(reason, errDown), errors.Is(reason, pipeline.ErrStopped):
+	case errors.As(reason, new(*contract.NotLeaderError)), errors.Is(reason, consensus.ErrTermNotCommitted),
+		errors.Is(reason, consensus.ErrChangeInProgress), errors.Is(reason, consensus.ErrTransferInProgress), errors.Is(reason, errDown), errors.Is(reason, contract.ErrStopped):
 	default:
 		a.s.violate("a change is refused: %v", reason)
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // machine is the state machine of one life: a hash of everything applied, in order.
@@ -27,8 +27,8 @@ type machine struct {
 // resume continues from a state that was kept on disk.
 func (m *machine) resume(e effect) { m.index, m.hash, m.resumed = e.index, e.hash, e.index }
 
-// Apply implements [pipeline.StateMachine]. The answer to an entry is its index.
-func (m *machine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+// Apply implements [contract.StateMachine]. The answer to an entry is its index.
+func (m *machine) Apply(entries []codec.Entry, results []contract.Result) error {
 	m.n.applySpent += time.Duration(len(entries)) * m.n.load.entry
 	for i := range entries {
 		e := &entries[i]
@@ -39,14 +39,14 @@ func (m *machine) Apply(entries []pipeline.Entry, results []pipeline.Result) err
 	return nil
 }
 
-// Tick implements [pipeline.Ticker].
-func (m *machine) Tick(e pipeline.Entry) error {
+// Tick implements [contract.Ticker].
+func (m *machine) Tick(e codec.Entry) error {
 	m.take(&e)
 	return nil
 }
 
 // take changes the state, which depends on the time of each entry.
-func (m *machine) take(e *pipeline.Entry) {
+func (m *machine) take(e *codec.Entry) {
 	before := m.index
 	m.index, m.hash = e.ID.Index, mix(m.hash, hashBytes(e.Data))
 	if !e.Time.IsZero() {
@@ -57,13 +57,13 @@ func (m *machine) take(e *pipeline.Entry) {
 	m.n.s.check.checkVersion(m.n, e)
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (m *machine) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (m *machine) Snapshot() (contract.SnapshotSource, error) {
 	m.n.notePreserved()
 	return &source{m.index, m.hash}, nil
 }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (m *machine) Restore(r io.Reader) error {
 	m.n.spendRestoreTime()
 	b, err := io.ReadAll(r)
@@ -108,13 +108,13 @@ func (s *source) bytes() []byte {
 	return b
 }
 
-// WriteTo implements [pipeline.SnapshotSource].
+// WriteTo implements [contract.SnapshotSource].
 func (s *source) WriteTo(w io.Writer) (int64, error) {
 	n, err := w.Write(s.bytes())
 	return int64(n), err
 }
 
-// Close implements [pipeline.SnapshotSource].
+// Close implements [contract.SnapshotSource].
 func (s *source) Close() error { return nil }
 
 func (n *node) appliedTo() codec.Index { return n.applier.Applied() }

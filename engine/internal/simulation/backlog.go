@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -41,7 +42,7 @@ func (s *run) endUnderBacklog() {
 	if l.leads() && l.status.Vote == vote {
 		transfers := s.seed/overloadEvery%2 == 0
 		if transfers {
-			ask := replica.Transfer{Caller: l.ask(func(pipeline.Result, error) {})}
+			ask := replica.Transfer{Caller: l.ask(func(contract.Result, error) {})}
 			l.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, ask) })
 		} else {
 			l.applierFailed(fmt.Errorf("injected: %w", wal.ErrPoisoned))
@@ -78,7 +79,7 @@ func (s *run) startBacklog(l *node) *backlog {
 	for i := range b.answers {
 		number := w.add(op{size: overloadBytes})
 		p := &pipeline.Proposal{Data: w.data(number), Bulk: w.rng.IntN(4) == 0}
-		answer := func(r pipeline.Result, err error) {
+		answer := func(r contract.Result, err error) {
 			if b.answers[i]++; err != nil && notDone(err) && !p.Bulk {
 				b.refused++
 			}
@@ -109,11 +110,11 @@ type callOrder struct {
 
 // follow numbers a call, and returns its callback with the check. Any call may overtake a blocking
 // one. An asynchronous call may be overtaken only if it is bulk, and then not by other bulk.
-func (w *workload) follow(n *node, p *pipeline.Proposal, blocks bool, answer func(pipeline.Result, error)) func(pipeline.Result, error) {
+func (w *workload) follow(n *node, p *pipeline.Proposal, blocks bool, answer func(contract.Result, error)) func(contract.Result, error) {
 	o, bulk := &n.order, p.Bulk
 	o.calls++
 	number := o.calls
-	return func(r pipeline.Result, err error) {
+	return func(r contract.Result, err error) {
 		if err == nil {
 			newest := o.done
 			if bulk {

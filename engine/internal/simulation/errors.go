@@ -18,7 +18,7 @@ type TestedError struct {
 // Finding is the way in which a tested state machine was wrong.
 type Finding uint8
 
-// The findings. All but the first concern a [pipeline.OnDisk].
+// The findings. All but the first concern a [contract.OnDisk].
 const (
 	FindingDifference Finding = iota // answers or digests differ between nodes
 	FindingSyncedID                  // Sync returned another ID than that of the last entry of Apply

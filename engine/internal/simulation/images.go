@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -228,7 +228,7 @@ func (s *run) reuseLogIDs() {
 	}
 	l.stop()
 	l.image, l.restoreLeader = l.imageOf(sealed), true
-	if r.IntN(2) == 0 && s.shape.compare == pipeline.CompareOff { // the states will differ
+	if r.IntN(2) == 0 && s.shape.compare == contract.CompareOff { // the states will differ
 		l.repeatedTerms, l.repeatsTerms = l.drawTerms(r.Uint64()), true
 	}
 	s.net.mute = l.id // otherwise its peers would know of the life that it forgets

@@ -9,9 +9,9 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/peers"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/vfs"
 )
 
@@ -207,10 +207,10 @@ var errEarlierCluster = errors.New("an earlier cluster has committed the proposa
 // forwards proposals to its new leader before its log changes. That leader commits them in the
 // earlier cluster, whose history is not recorded. From any other node such an answer is a
 // violation.
-func (n *node) outcomeHere(r pipeline.Result, err error) (pipeline.Result, error) {
+func (n *node) outcomeHere(r contract.Result, err error) (contract.Result, error) {
 	leader := n.s.node(r.LogID.Leader.Node)
 	if err == nil && leader != nil && leader.fromEarlierCluster && n.mayBeTaken() && n.s.check.historyWith(r.LogID, n) == nil {
-		return pipeline.Result{}, &pipeline.UnknownError{Cause: errEarlierCluster}
+		return contract.Result{}, &contract.UnknownError{Cause: errEarlierCluster}
 	}
 	return r, err
 }

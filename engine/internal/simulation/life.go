@@ -6,10 +6,10 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/shipment"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -75,7 +75,7 @@ func (n *node) begin() error {
 func (n *node) initialize() {
 	m := n.s.shape.membership.Clone()
 	n.post(func(inbox *replica.Inbox) {
-		c := n.ask(func(pipeline.Result, error) {})
+		c := n.ask(func(contract.Result, error) {})
 		if n.rng.IntN(2) == 0 {
 			inbox.Requests = append(inbox.Requests, replica.Bootstrap{Caller: c, Membership: &m})
 		} else {
@@ -327,6 +327,6 @@ func (n *node) end(how closing) {
 		n.host.ended()
 	}
 	for len(n.calls) > 0 {
-		n.calls[0].Answer(pipeline.Result{}, errDown)
+		n.calls[0].Answer(contract.Result{}, errDown)
 	}
 }

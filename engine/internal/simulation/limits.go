@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // A cluster that does not recover after the faults have ended is a fault of the engine, unless the
@@ -142,7 +142,7 @@ func (s *run) liftFloors() (lifted bool) {
 			continue
 		}
 		s.tracef("an operator lifts the floor of node %d", n.id)
-		lift := replica.LiftFloor{Caller: n.ask(func(pipeline.Result, error) {})}
+		lift := replica.LiftFloor{Caller: n.ask(func(contract.Result, error) {})}
 		n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, lift) })
 		s.counts[CountLifts]++
 		lifted = true

@@ -71,19 +71,19 @@ func (w *network) link(from, to codec.NodeID) *link {
 // lanes is the transport that a node uses.
 type lanes node
 
-// Start, SetPeers, Addr and Close implement [pipeline.Transport]; the run does their work.
+// Start, SetPeers, Addr and Close implement [contract.Transport]; the run does their work.
 func (t *lanes) Start(codec.Link) error { return nil }
 
-// SetPeers implements [pipeline.Transport].
+// SetPeers implements [contract.Transport].
 func (t *lanes) SetPeers([]codec.Node) {}
 
-// Addr implements [pipeline.Transport].
+// Addr implements [contract.Transport].
 func (t *lanes) Addr() string { return "" }
 
-// Close implements [pipeline.Transport].
+// Close implements [contract.Transport].
 func (t *lanes) Close() error { return nil }
 
-// Send implements [pipeline.Transport].
+// Send implements [contract.Transport].
 func (t *lanes) Send(lane codec.Lane, packets []codec.Packet) {
 	for i := range packets {
 		n := (*node)(t)
@@ -235,7 +235,7 @@ func (w *network) deliver(e *envelope) bool {
 	case !slices.ContainsFunc(w.s.groups, func(s *run) bool { return s.id == control.GroupOf(m) }):
 		w.s.violate("message of group %d from node %d to %d", m.Group, e.from, e.to)
 	case e.life < l.life && announcesLevel(&p):
-		// This is the one old message that the engine can't recognize; see [pipeline.Transport].
+		// This is the one old message that the engine can't recognize; see [contract.Transport].
 	default:
 		p.Node, l.life = e.from, max(l.life, e.life)
 		h.receive(&p, e)
@@ -267,13 +267,13 @@ func tellsEpoch(p *codec.Packet) bool {
 // nodes send by [lanes].
 type wire struct{ h *host }
 
-// Start implements [pipeline.Transport].
+// Start implements [contract.Transport].
 func (t *wire) Start(link codec.Link) error {
 	t.h.link = link
 	return nil
 }
 
-// Send implements [pipeline.Transport], for the host's own answers about groups that are not open.
+// Send implements [contract.Transport], for the host's own answers about groups that are not open.
 func (t *wire) Send(lane codec.Lane, packets []codec.Packet) {
 	i := slices.IndexFunc(t.h.members, func(n *node) bool { return n.up })
 	if i < 0 {
@@ -284,13 +284,13 @@ func (t *wire) Send(lane codec.Lane, packets []codec.Packet) {
 	}
 }
 
-// SetPeers, Addr and Close implement [pipeline.Transport]; the run does their work.
+// SetPeers, Addr and Close implement [contract.Transport]; the run does their work.
 func (t *wire) SetPeers([]codec.Node) {}
 
-// Addr implements [pipeline.Transport].
+// Addr implements [contract.Transport].
 func (t *wire) Addr() string { return "" }
 
-// Close implements [pipeline.Transport].
+// Close implements [contract.Transport].
 func (t *wire) Close() error { return nil }
 
 // connect connects a node to its host's transport.

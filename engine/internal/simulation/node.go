@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	shared "github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/identity"
@@ -357,7 +358,7 @@ func (n *node) Proposed(codec.FrameMeta, pipeline.Traces) {}
 func (n *node) Committed(codec.Index) {}
 
 // Forwarded implements [replica.Observer].
-func (n *node) Forwarded(replica.TraceParent, string, int) (func(pipeline.StageTime), func(codec.LogID, error)) {
+func (n *node) Forwarded(contract.TraceParent, string, int) (func(contract.StageTime), func(codec.LogID, error)) {
 	return nil, nil
 }
 
@@ -397,19 +398,19 @@ func (n *node) mayConflict() bool {
 
 // call is a pending request to a node.
 type call struct {
-	done func(pipeline.Result, error) // nil after it was called
+	done func(contract.Result, error) // nil after it was called
 	n    *node
 }
 
 // ask returns a call that passes its answer to done, once. If the node dies, there is no answer.
-func (n *node) ask(done func(pipeline.Result, error)) *call {
+func (n *node) ask(done func(contract.Result, error)) *call {
 	c := &call{done, n}
 	n.calls = append(n.calls, c)
 	return c
 }
 
 // Answer implements [replica.Caller].
-func (c *call) Answer(r pipeline.Result, err error) {
+func (c *call) Answer(r contract.Result, err error) {
 	if done := c.done; done != nil {
 		c.done = nil
 		c.n.calls = slices.DeleteFunc(c.n.calls, func(x *call) bool { return x == c })

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
@@ -44,7 +45,7 @@ func (d *database) newest() storedState {
 // keep makes one state durable, and drops all others.
 func (d *database) keep(s storedState) { d.states = append(d.states[:0], s) }
 
-// diskMachine is a [machine] that is a [pipeline.Adopter].
+// diskMachine is a [machine] that is a [contract.Adopter].
 type diskMachine struct{ *machine }
 
 func (m diskMachine) store(id codec.LogID) {
@@ -52,13 +53,13 @@ func (m diskMachine) store(id codec.LogID) {
 	d.states = append(d.states, storedState{effect{m.index, m.hash}, id})
 }
 
-// EstimateStateBytes implements [pipeline.SizeEstimator]. The size is unknown in a third of the
+// EstimateStateBytes implements [contract.SizeEstimator]. The size is unknown in a third of the
 // runs.
 func (m diskMachine) EstimateStateBytes() int64 {
 	return []int64{0, 20 << 10, 200 << 10}[mix(m.n.s.seed, 0xe571)%3]
 }
 
-// Applied implements [pipeline.OnDisk]. It decides what the end of the last life has left.
+// Applied implements [contract.OnDisk]. It decides what the end of the last life has left.
 func (m diskMachine) Applied() (codec.LogID, error) {
 	n, kept := m.n, storedState{}
 	if count := len(n.database.states); count > 0 {
@@ -73,7 +74,7 @@ func (m diskMachine) Applied() (codec.LogID, error) {
 	return kept.id, nil
 }
 
-// Sync implements [pipeline.OnDisk].
+// Sync implements [contract.OnDisk].
 func (m diskMachine) Sync() (codec.LogID, error) {
 	m.checkNoSync("Sync")
 	newest := m.n.database.newest()
@@ -81,13 +82,13 @@ func (m diskMachine) Sync() (codec.LogID, error) {
 	return newest.id, nil
 }
 
-// backgroundMachine is a [diskMachine] that is a [pipeline.BackgroundSyncer].
+// backgroundMachine is a [diskMachine] that is a [contract.BackgroundSyncer].
 type backgroundMachine struct{ diskMachine }
 
 // syncsInBackground reports whether the state machine of a node's current life does.
 func (n *node) syncsInBackground() bool { return mix(n.s.seed, uint64(n.id)<<32|uint64(n.life))%2 == 0 }
 
-// StartSync implements [pipeline.BackgroundSyncer]. Nothing becomes durable before the node waits,
+// StartSync implements [contract.BackgroundSyncer]. Nothing becomes durable before the node waits,
 // and then perhaps more than it has asked for.
 func (m backgroundMachine) StartSync() (func() (codec.LogID, error), error) {
 	m.checkNoSync("StartSync")
@@ -114,9 +115,9 @@ func (m diskMachine) checkNoSync(call string) {
 	}
 }
 
-// Apply implements [pipeline.StateMachine]. It stores each entry by itself, so that a life may
+// Apply implements [contract.StateMachine]. It stores each entry by itself, so that a life may
 // begin within a frame.
-func (m diskMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+func (m diskMachine) Apply(entries []codec.Entry, results []contract.Result) error {
 	for i := range entries {
 		m.checkDurable(entries[i].ID)
 		if err := m.machine.Apply(entries[i:i+1], results[i:i+1]); err != nil {
@@ -127,8 +128,8 @@ func (m diskMachine) Apply(entries []pipeline.Entry, results []pipeline.Result) 
 	return nil
 }
 
-// Tick implements [pipeline.Ticker].
-func (m diskMachine) Tick(e pipeline.Entry) error {
+// Tick implements [contract.Ticker].
+func (m diskMachine) Tick(e codec.Entry) error {
 	m.checkDurable(e.ID)
 	err := m.machine.Tick(e)
 	m.store(e.ID)
@@ -148,7 +149,7 @@ type diskSource struct {
 	id codec.LogID
 }
 
-// WriteTo implements [pipeline.SnapshotSource].
+// WriteTo implements [contract.SnapshotSource].
 func (s diskSource) WriteTo(w io.Writer) (int64, error) {
 	b, err := binary.Append(s.bytes(), binary.LittleEndian, s.id)
 	if err != nil {
@@ -157,12 +158,12 @@ func (s diskSource) WriteTo(w io.Writer) (int64, error) {
 	return bytes.NewReader(b).WriteTo(w)
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (m diskMachine) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (m diskMachine) Snapshot() (contract.SnapshotSource, error) {
 	return diskSource{&source{m.index, m.hash}, m.n.database.newest().id}, nil
 }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (m diskMachine) Restore(r io.Reader) error {
 	rest, err := m.load(r)
 	if err != nil {
@@ -176,7 +177,7 @@ func (m diskMachine) Restore(r io.Reader) error {
 	return nil
 }
 
-// Adopt implements [pipeline.Adopter].
+// Adopt implements [contract.Adopter].
 func (m diskMachine) Adopt(r io.Reader, at codec.LogID) error {
 	if _, err := m.load(r); err != nil {
 		return err
@@ -230,14 +231,14 @@ func (n *node) withoutAnswers(captured []byte) []byte {
 		}
 		v := table.Begin(codec.LogID{}, &session.Entry{Op: session.OpCommand, Session: o.in, Serial: o.serial})
 		// The entry has no data, so this tells whether the table has the command's digest.
-		reused, hasDigest := v.Err.(*session.ReusedError)
+		reused, hasDigest := v.Err.(*contract.SerialReusedError)
 		if hasDigest {
 			v.At, v.Err = reused.LogID, nil
 		}
 		if v.Do {
 			table.Lose(o.in, o.serial)
 		}
-		if applied := (*session.AppliedError)(nil); errors.As(v.Err, &applied) {
+		if applied := (*contract.AppliedError)(nil); errors.As(v.Err, &applied) {
 			v.At, v.Err = applied.LogID, nil
 		}
 		b = fmt.Appendln(b, v.Do, v.At, v.Err, hasDigest)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -86,7 +87,7 @@ func (c *crowd) write(attempt int) {
 		ended = true
 	}
 	number := w.add(op{size: overloadBytes, sent: !n.leads()})
-	answer := func(r pipeline.Result, err error) {
+	answer := func(r contract.Result, err error) {
 		w.answered(n, number, r, err)
 		s.tracef("a write at node %d ends with %v", n.id, err)
 		end(err == nil)
@@ -96,7 +97,7 @@ func (c *crowd) write(attempt int) {
 	if !n.leads() {
 		w.forwardUntil(n, p, deadline, answer)
 	} else if err := w.submitUntil(n, p, deadline, answer); err != nil {
-		answer(pipeline.Result{}, err)
+		answer(contract.Result{}, err)
 	}
 	n.wake()
 }
@@ -226,7 +227,7 @@ func (s *run) writeBesideBulk(l *node) (problem string) {
 	w, answered := &s.workload, 0
 	for range 4 * capacity {
 		number := w.add(op{size: overloadBytes})
-		err := w.submitAsync(l, &pipeline.Proposal{Data: w.data(number), Bulk: true}, func(r pipeline.Result, err error) {
+		err := w.submitAsync(l, &pipeline.Proposal{Data: w.data(number), Bulk: true}, func(r contract.Result, err error) {
 			w.answered(l, number, r, err)
 			answered++
 		})

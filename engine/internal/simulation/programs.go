@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
@@ -35,7 +36,7 @@ func (m *machine) skew(v uint64) uint64 {
 	return v
 }
 
-// Digest implements [pipeline.Digester].
+// Digest implements [contract.Digester].
 func (m *machine) Digest() uint64 { return m.skew(mix(m.hash, uint64(m.index))) }
 
 // answer returns the answer to an entry. Answers in sessions are correct, because snapshots contain
@@ -52,7 +53,7 @@ func (m *machine) answer(at codec.Index) uint64 {
 // their states.
 func (a *admin) startOtherVersion(r *rand.Rand) {
 	n := a.s.faults.victim(r)
-	if a.s.shape.compare == pipeline.CompareOff || n.witness || !n.up || n.lost() || a.s.nodeWithOtherVersion() != nil {
+	if a.s.shape.compare == contract.CompareOff || n.witness || !n.up || n.lost() || a.s.nodeWithOtherVersion() != nil {
 		return
 	}
 	a.s.tracef("node %d gets another state machine", n.id)
@@ -79,7 +80,7 @@ func (n *node) notePreserved() { n.s.misrecorded = n.s.misrecorded || n.program.
 // right.
 func (n *node) diverged(err error) bool {
 	s := n.s
-	if !errors.As(err, new(*replica.DivergedError)) || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
+	if !errors.As(err, new(*contract.DivergedError)) || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
 		return false
 	}
 	if n.status.Role == consensus.Leader && n.member.Difference() != nil {
@@ -88,7 +89,7 @@ func (n *node) diverged(err error) bool {
 	s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
 	s.counts[CountDiverged]++
 	if !n.program.other {
-		s.shape.compare = pipeline.CompareOff
+		s.shape.compare = contract.CompareOff
 	}
 	n.program.other = false
 	n.startLater()
@@ -129,7 +130,7 @@ func (s *run) awaitSameVersion() {
 		return
 	}
 	if s.misrecorded {
-		s.shape.compare = pipeline.CompareOff
+		s.shape.compare = contract.CompareOff
 	}
 	for _, n := range s.nodes {
 		if n.up && (n == odd || s.misrecorded) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -29,7 +30,7 @@ type nodeLife struct {
 }
 
 // relay proposes like SubmitAsync with Forward.
-func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer func(pipeline.Result, error)) error {
+func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer func(contract.Result, error)) error {
 	w.s.counts[CountForwards]++
 	w.ops[number].sent, w.ops[number].relayed = true, true
 	p.Forward = true

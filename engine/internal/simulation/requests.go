@@ -6,17 +6,17 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Administrative requests that take a member more than one step. An administrator who has waited
 // long enough cancels the request and checks the answer to that.
 
-func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.Request, done func(pipeline.Result, error)) {
+func (a *admin) request(n *node, r *rand.Rand, ask func(replica.Caller) replica.Request, done func(contract.Result, error)) {
 	if n == nil || !n.up {
-		done(pipeline.Result{}, errDown)
+		done(contract.Result{}, errDown)
 		return
 	}
 	a.s.counts[CountRequests]++
@@ -40,7 +40,7 @@ func (a *admin) changeTo(l *node, r *rand.Rand, want *codec.Membership, done fun
 		}
 		return replica.Wanted{Membership: want.Clone()}, nil
 	}
-	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Change{Caller: c, Edit: edit} }, func(result pipeline.Result, err error) {
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Change{Caller: c, Edit: edit} }, func(result contract.Result, err error) {
 		a.s.tracef("node %d has changed the membership to %v: %v, %v", l.id, describe(want), result.LogID, err)
 		switch id := result.LogID; {
 		case err == nil:
@@ -65,7 +65,7 @@ func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
 	ask := func(c replica.Caller) replica.Request {
 		return replica.Transfer{Caller: c, Target: target, Timeout: logDuration(r, a.s.shape.timeout/50, 8*a.s.shape.timeout)}
 	}
-	a.request(l, r, ask, func(_ pipeline.Result, err error) {
+	a.request(l, r, ask, func(_ contract.Result, err error) {
 		if err != nil {
 			return
 		}
@@ -79,7 +79,7 @@ func (a *admin) requestTransfer(l *node, r *rand.Rand, target codec.NodeID) {
 // checkBarrier appends a blank entry and checks that it follows everything acknowledged before.
 func (a *admin) checkBarrier(l *node, r *rand.Rand) {
 	acked := a.s.check.acknowledged()
-	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Barrier{Caller: c} }, func(result pipeline.Result, err error) {
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.Barrier{Caller: c} }, func(result contract.Result, err error) {
 		if err != nil {
 			return
 		}
@@ -94,5 +94,5 @@ func (a *admin) checkBarrier(l *node, r *rand.Rand) {
 // awaitAll waits until all members have caught up with their leader.
 func (a *admin) awaitAll(l *node, r *rand.Rand) {
 	ids := idsOf(a.s.check.seen[l.id].member)
-	a.request(l, r, func(c replica.Caller) replica.Request { return replica.CaughtUp{Caller: c, Nodes: ids} }, func(pipeline.Result, error) {})
+	a.request(l, r, func(c replica.Caller) replica.Request { return replica.CaughtUp{Caller: c, Nodes: ids} }, func(contract.Result, error) {})
 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -66,7 +67,7 @@ func (x *restoration) propose(data []byte) {
 	x.n.wake()
 }
 
-func (x *restoration) answered(_ pipeline.Result, err error) {
+func (x *restoration) answered(_ contract.Result, err error) {
 	s := x.a.s
 	if err != nil || x.rng.IntN(50) == 0 {
 		x.leave()
@@ -89,7 +90,7 @@ func (x *restoration) end() {
 	s := x.a.s
 	x.a.restores[x.hash] = true
 	p := &pipeline.Proposal{Data: x.parts.End(), Kind: codec.EntryRestore, IfLeader: x.under}
-	err := x.n.intake.SubmitAsync(p, func(r pipeline.Result, err error) {
+	err := x.n.intake.SubmitAsync(p, func(r contract.Result, err error) {
 		if errors.Is(err, snapshots.ErrRestoreMismatch) {
 			s.violate("node %d refuses a complete state: %v", x.n.id, err)
 		}

@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	notice "github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/engine/internal/peers"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Options select a run. Their zero values don't change what the seed draws.
@@ -25,7 +24,7 @@ type Options struct {
 	EventsMax int
 	// Groups is the number of Raft groups on the same hosts; 0 means one.
 	Groups int
-	// OnDisk lets all state machines keep their own state, as a [pipeline.Adopter]. It is not for
+	// OnDisk lets all state machines keep their own state, as a [contract.Adopter]. It is not for
 	// use with Tested.
 	OnDisk bool
 	// Tested, unless nil, is a user's state machine that the run tests in a small cluster.
@@ -212,7 +211,7 @@ func (s *run) prepare() {
 	s.check.init(s)
 	s.faults.init(s)
 	if s.faults.on[ClassReversion] {
-		s.shape.compare = pipeline.CompareOff // it would stop nodes whose histories have branched
+		s.shape.compare = contract.CompareOff // it would stop nodes whose histories have branched
 	}
 	s.workload.init(s)
 	s.admin.init(s)
@@ -268,7 +267,7 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 		if l := s.node(o.status.Leader); o.witness && l != nil && len(o.firsts) == 0 { // it repeats its leader's digest
 			o = l
 		}
-		if other := (*peers.OtherClusterError)(nil); errors.As(x.Err, &other) && !other.Entry.IsZero() && s.check.contradicts(n, o) {
+		if other := (*contract.OtherClusterError)(nil); errors.As(x.Err, &other) && !other.Entry.IsZero() && s.check.contradicts(n, o) {
 			o.refused, n.refused = true, true
 		} else if x.Repeated && s.check.contradicted(n, o) {
 			s.tracef("node %d is rejected by node %d for a log that it no longer has", n.id, o.id)

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -18,8 +18,8 @@ type client struct {
 	tries   int
 	once    bool
 	opening bool
-	id      session.ID // of its session, 0 for none
-	serials uint64     // used in it
+	id      contract.SessionID // of its session, 0 for none
+	serials uint64             // used in it
 	// answered is the serial up to which it needs no more answers. open maps later serials to their
 	// commands.
 	answered uint64
@@ -61,12 +61,12 @@ func (c *client) openSession() {
 	p := pipeline.Proposal{Kind: codec.EntrySession, Data: replica.Registration(id, w.s.shape.sessionsMax, w.s.shape.sessionBytes)}
 	n := w.target()
 	w.s.note(34, uint64(n.id))
-	w.put(n, attempt{opener: c}, &p, func(_ pipeline.Result, err error) { c.opened(id, err) })
+	w.put(n, attempt{opener: c}, &p, func(_ contract.Result, err error) { c.opened(id, err) })
 }
 
 // opened handles the answer to the opening of a session. If the outcome is unknown, the session is
 // left to be evicted.
-func (c *client) opened(id session.ID, err error) {
+func (c *client) opened(id contract.SessionID, err error) {
 	c.opening = false
 	if err == nil {
 		c.id, c.serials, c.answered, c.open = id, 0, 0, nil
@@ -74,11 +74,11 @@ func (c *client) opened(id session.ID, err error) {
 	}
 }
 
-func (c *client) answeredTo(n *node, number uint64, r pipeline.Result, err error) {
+func (c *client) answeredTo(n *node, number uint64, r contract.Result, err error) {
 	w, o := c.w, &c.w.ops[number]
-	var lost *pipeline.UnknownError
-	var expired *session.ExpiredError
-	var applied *session.AppliedError
+	var lost *contract.UnknownError
+	var expired *contract.SessionExpiredError
+	var applied *contract.AppliedError
 	switch {
 	case err == nil:
 		w.happened(n, number, r)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 )
@@ -80,7 +80,7 @@ type shape struct {
 	receiveBytes              int         // limit for packets waiting in a node
 	sendRate                  int         // for snapshots, in bytes per second; negative for no limit
 	snapshotEvery             codec.Index // entries between two snapshots
-	compare                   pipeline.Comparison
+	compare                   contract.Comparison
 	tick                      time.Duration // the longest time between two entries; 0 if entries have no time
 
 	// unappliedBytes and forwardBytes are the limits of a node's queues. overloads says that the
@@ -137,7 +137,7 @@ func drawShape(seed uint64) shape {
 	if r.IntN(3) > 0 {
 		h.segmentBytes = int(logUniform(r, 100, wal.SegmentBytesMin)) // so that files are created and released all the time
 	}
-	h.compare = []pipeline.Comparison{pipeline.CompareOff, pipeline.CompareResults, pipeline.CompareDigests}[r.IntN(3)]
+	h.compare = []contract.Comparison{contract.CompareOff, contract.CompareResults, contract.CompareDigests}[r.IntN(3)]
 	h.beside = h.flush / 4
 	h.unappliedBytes, h.forwardBytes = unappliedBytesMax, forwardBytesMax
 	h.revertsTwo = r.IntN(4) == 0

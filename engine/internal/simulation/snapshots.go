@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/origin"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal/snapshot"
 )
 
@@ -63,7 +63,7 @@ func (n *node) kept() codec.Index {
 }
 
 // stateMachine returns a node's state machine, nil for a witness.
-func (n *node) stateMachine() pipeline.StateMachine {
+func (n *node) stateMachine() contract.StateMachine {
 	if n.witness {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (n *node) stateMachine() pipeline.StateMachine {
 
 // onDisk reports whether a node's state machine keeps its own state.
 func (n *node) onDisk() bool {
-	_, is := n.stateMachine().(pipeline.OnDisk)
+	_, is := n.stateMachine().(contract.OnDisk)
 	return is
 }
 
@@ -183,7 +183,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
 	case notice.SnapshotFailed:
 		k.failed = true
-		if !diskFault(e.Err) && !errors.As(e.Err, new(*pipeline.DivergedError)) {
+		if !diskFault(e.Err) && !errors.As(e.Err, new(*contract.DivergedError)) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Err)
 		}
 	case notice.SnapshotSendStarted:
@@ -241,7 +241,7 @@ func (k *snapshotFiles) Round() {
 	k.checkDrafts()
 	if k.greedy && k.n.alive() {
 		k.greedy = false
-		purge := replica.Purge{Caller: k.n.ask(func(pipeline.Result, error) {}), Index: k.n.status.LastLog.Index}
+		purge := replica.Purge{Caller: k.n.ask(func(contract.Result, error) {}), Index: k.n.status.LastLog.Index}
 		k.n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, purge) })
 	}
 }

@@ -12,7 +12,7 @@ type tap struct {
 	log *wal.Group
 }
 
-// Submit implements [pipeline.GroupLog].
+// Submit implements [contract.GroupLog].
 func (t *tap) Submit(w *codec.LogWrite) {
 	if t.n.fromEarlierCluster = t.n.fromEarlierCluster || t.n.isTaken(w); t.n.fromEarlierCluster {
 		t.log.Submit(w)
@@ -65,10 +65,10 @@ func (t *tap) Release(upTo codec.Index) { t.log.Release(upTo) }
 // Trim implements [replica.Log].
 func (t *tap) Trim() { t.log.Trim() }
 
-// Frame implements [pipeline.GroupLog].
+// Frame implements [contract.GroupLog].
 func (t *tap) Frame(i codec.Index) (codec.Frame, bool) { return t.log.Frame(i) }
 
-// ReadFrame implements [pipeline.GroupLog].
+// ReadFrame implements [contract.GroupLog].
 func (t *tap) ReadFrame(i codec.Index, done func(codec.Frame, error)) {
 	life := t.n.life
 	t.log.ReadFrame(i, func(f codec.Frame, err error) {

@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -22,9 +23,9 @@ import (
 type Tested struct {
 	// New returns one in its first state. Old, unless nil, returns one of an earlier version; a
 	// node runs either until it starts again.
-	New, Old func() pipeline.StateMachine
+	New, Old func() contract.StateMachine
 	// Storage, unless nil, replaces New and Old. It returns empty storage, in which a
-	// [pipeline.OnDisk] keeps its state when its node restarts. With StartEmpty, each life of a
+	// [contract.OnDisk] keeps its state when its node restarts. With StartEmpty, each life of a
 	// node gets new storage instead, and the node treats the state machine like one in memory.
 	Storage    func() Storage
 	StartEmpty bool
@@ -80,7 +81,7 @@ type subject struct {
 	t      *trial
 	life   int
 	name   string
-	tested pipeline.StateMachine
+	tested contract.StateMachine
 	position
 	tickedLast bool          // told is a tick that it was given in this life
 	origins    []stateOrigin // snapshots and restarts through which the state came
@@ -115,7 +116,7 @@ func (x *subject) call(method string, steps int, fn func() error) error {
 	}
 	x.t.Clock(x.t.now())
 	err := pipeline.Guard(method, 0, 0, fn)
-	if failed := (*pipeline.StateMachineError)(nil); errors.As(err, &failed) {
+	if failed := (*contract.StateMachineError)(nil); errors.As(err, &failed) {
 		x.closed = failed.Stack != ""
 		x.t.found(&TestedError{Call: method}, x.steps+steps, fmt.Sprintf("      %s, at %s: %v\n%s", x.name, timeOfDay(x.t.now()), failed.Cause, usersFrames(failed.Stack)), x)
 	}
@@ -152,15 +153,15 @@ func (t *trial) step(after int, id codec.LogID, number uint64, at time.Time, com
 	}
 }
 
-// Tick implements [pipeline.Ticker].
-func (x *subject) Tick(e pipeline.Entry) error {
+// Tick implements [contract.Ticker].
+func (x *subject) Tick(e codec.Entry) error {
 	number := math.MaxUint64 - uint64(e.ID.Index) // no command has it
 	x.applied = e.ID
 	if x.t.hides(number) || x.t.NoTicks {
 		return x.machine.Tick(e)
 	}
 	x.t.step(x.steps, e.ID, number, e.Time, []byte("(tick)"))
-	if m, ok := x.tested.(pipeline.Ticker); ok { // the other version may be none
+	if m, ok := x.tested.(contract.Ticker); ok { // the other version may be none
 		if err := x.call("Tick", 1, func() error { return m.Tick(e) }); err != nil {
 			return err
 		}
@@ -171,9 +172,9 @@ func (x *subject) Tick(e pipeline.Entry) error {
 	return x.machine.Tick(e)
 }
 
-// Apply implements [pipeline.StateMachine].
-func (x *subject) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
-	var own []pipeline.Entry
+// Apply implements [contract.StateMachine].
+func (x *subject) Apply(entries []codec.Entry, results []contract.Result) error {
+	var own []codec.Entry
 	for _, e := range entries {
 		number := binary.LittleEndian.Uint64(e.Data)
 		if x.t.hides(number) {
@@ -197,8 +198,8 @@ func (x *subject) Apply(entries []pipeline.Entry, results []pipeline.Result) err
 	return x.machine.Apply(entries, results)
 }
 
-func (x *subject) apply(entries []pipeline.Entry) error {
-	answers := make([]pipeline.Result, len(entries))
+func (x *subject) apply(entries []codec.Entry) error {
+	answers := make([]contract.Result, len(entries))
 	for i := range entries {
 		answers[i].LogID = entries[i].ID
 	}
@@ -215,7 +216,7 @@ func (x *subject) apply(entries []pipeline.Entry) error {
 }
 
 func (x *subject) digests() {
-	if d, ok := x.tested.(pipeline.Digester); ok && x.steps > 0 && !x.closed {
+	if d, ok := x.tested.(contract.Digester); ok && x.steps > 0 && !x.closed {
 		x.says(&x.t.steps[x.steps-1].digest, fmt.Sprintf("digest %d", d.Digest()))
 	}
 }
@@ -236,15 +237,15 @@ func (r *reply) String() string {
 	return fmt.Sprintf("      %s, at %s: %s\n", r.by.name, timeOfDay(r.at), r.text)
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (x *subject) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (x *subject) Snapshot() (contract.SnapshotSource, error) {
 	s := &saved{by: x, position: x.position, origins: x.origins}
 	for _, v := range []uint64{uint64(x.index), x.hash, uint64(len(x.t.saved))} {
 		s.bytes = binary.LittleEndian.AppendUint64(s.bytes, v)
 	}
 	x.t.saved = append(x.t.saved, s)
 	err := x.call("Snapshot", 0, func() (err error) {
-		s.state, err = x.tested.(pipeline.Snapshotter).Snapshot()
+		s.state, err = x.tested.(contract.Snapshotter).Snapshot()
 		return err
 	})
 	if err != nil {
@@ -266,7 +267,7 @@ type saved struct {
 	position
 	written int // steps that its node had applied when it was written
 	origins []stateOrigin
-	state   pipeline.SnapshotSource
+	state   contract.SnapshotSource
 	bytes   []byte // the simulator's own state, the snapshot's number and, once it is written, the user's state
 }
 
@@ -286,7 +287,7 @@ func (s *saved) write() error {
 	return err
 }
 
-// WriteTo implements [pipeline.SnapshotSource].
+// WriteTo implements [contract.SnapshotSource].
 func (s *saved) WriteTo(w io.Writer) (int64, error) {
 	if !s.by.t.WrittenAtOnce {
 		if err := s.write(); err != nil {
@@ -297,7 +298,7 @@ func (s *saved) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// Close implements [pipeline.SnapshotSource].
+// Close implements [contract.SnapshotSource].
 func (s *saved) Close() error {
 	i := slices.Index(s.by.sources, s)
 	if i < 0 {
@@ -307,7 +308,7 @@ func (s *saved) Close() error {
 	return s.by.call("Close of a snapshot", 0, func() error { return s.state.Close() })
 }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (x *subject) Restore(r io.Reader) error {
 	head := make([]byte, savedHeader)
 	if _, err := io.ReadFull(r, head); err != nil {
@@ -315,7 +316,7 @@ func (x *subject) Restore(r io.Reader) error {
 	}
 	from := x.t.saved[binary.LittleEndian.Uint64(head[16:])]
 	x.loads(from)
-	if err := x.call("Restore", 0, func() error { return x.tested.(pipeline.Snapshotter).Restore(r) }); err != nil {
+	if err := x.call("Restore", 0, func() error { return x.tested.(contract.Snapshotter).Restore(r) }); err != nil {
 		return err
 	}
 	if err := x.checkSync(true); err != nil {
@@ -401,7 +402,7 @@ func (t *trial) adapt(h *shape) {
 	h.timeout = logDuration(r, time.Second/2, time.Minute)
 	h.heartbeat, h.diskStall, h.preVotes, h.applyLag, h.initializeAll = h.timeout/2, 0, 4, 0, false
 	h.windowBytes, h.windowFrames, h.segmentBytes, h.recentBytes = 1<<20, 64, 4<<10, 64<<10
-	h.compression, h.compare = codec.CompressionNone, pipeline.CompareOff
+	h.compression, h.compare = codec.CompressionNone, contract.CompareOff
 	h.pieceBytes, h.piecesSent, h.receiveBytes, h.sendRate = 64<<10, 4, 1<<20, -1
 	h.gap, h.batch = logDuration(r, h.timeout/50, h.timeout/4), 1+r.IntN(6)
 	h.beside = logDuration(r, h.gap/8, 2*h.gap)                                                         // entries are applied while a snapshot is written
@@ -409,10 +410,10 @@ func (t *trial) adapt(h *shape) {
 	first := &subject{t: t, name: "a new state machine", storage: t.storage()}
 	first.open(first.storage.Open)
 	defer first.close(false)
-	if _, ok := first.tested.(pipeline.Snapshotter); !ok || t.NoSnapshots {
+	if _, ok := first.tested.(contract.Snapshotter); !ok || t.NoSnapshots {
 		h.snapshotEvery = math.MaxInt64
 	}
-	if _, ok := first.tested.(pipeline.Ticker); !ok {
+	if _, ok := first.tested.(contract.Ticker); !ok {
 		h.tick = 1000 * time.Hour // entries have a time, and that is all
 	}
 	h.events = int(logUniform(r, 200, 800))

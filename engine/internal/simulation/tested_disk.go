@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Storage is where a node keeps a tested state machine. storagetest.MachinePlace documents the
 // functions; only Open is required.
 type Storage struct {
-	Open, OpenOld func() (pipeline.StateMachine, error)
-	Close         func(pipeline.StateMachine) error
+	Open, OpenOld func() (contract.StateMachine, error)
+	Close         func(contract.StateMachine) error
 	Crash         func()
 }
 
@@ -31,20 +31,20 @@ func (t *trial) storage() *Storage {
 		s := t.Storage()
 		return &s
 	}
-	s := &Storage{Open: func() (pipeline.StateMachine, error) { return t.New(), nil }}
+	s := &Storage{Open: func() (contract.StateMachine, error) { return t.New(), nil }}
 	if t.Old != nil {
-		s.OpenOld = func() (pipeline.StateMachine, error) { return t.Old(), nil }
+		s.OpenOld = func() (contract.StateMachine, error) { return t.Old(), nil }
 	}
 	return s
 }
 
 // stateMachine returns the tested state machine in a node's current life.
-func (t *trial) stateMachine(n *node) pipeline.StateMachine {
+func (t *trial) stateMachine(n *node) contract.StateMachine {
 	if n.subject == nil || n.subject.life != n.life {
 		n.subject.close(false) // its node may have failed to start
 		n.subject = t.open(n, n.subject)
 	}
-	if _, background := n.subject.tested.(pipeline.BackgroundSyncer); background && n.subject.keepsDisk {
+	if _, background := n.subject.tested.(contract.BackgroundSyncer); background && n.subject.keepsDisk {
 		return backgroundSubject{diskSubject{n.subject}}
 	}
 	if n.subject.keepsDisk {
@@ -72,12 +72,12 @@ func (t *trial) open(n *node, before *subject) *subject {
 		x.name += " (repeated with a later time.Now)"
 	}
 	x.open(open)
-	_, onDisk := x.tested.(pipeline.OnDisk)
+	_, onDisk := x.tested.(contract.OnDisk)
 	x.keepsDisk = onDisk && t.Storage != nil && !t.StartEmpty
 	return x
 }
 
-func (x *subject) open(open func() (pipeline.StateMachine, error)) {
+func (x *subject) open(open func() (contract.StateMachine, error)) {
 	method := "Open"
 	if x.t.Storage == nil {
 		method = "New"
@@ -131,7 +131,7 @@ func (t *trial) close() {
 // checkSync calls Sync if the user's state machine has it, and checks the result. restored says
 // that Restore was the call before.
 func (x *subject) checkSync(restored bool) error {
-	disk, ok := x.tested.(pipeline.OnDisk)
+	disk, ok := x.tested.(contract.OnDisk)
 	if !ok {
 		return nil
 	}
@@ -179,13 +179,13 @@ func (t *trial) describe(id codec.LogID) string {
 	return fmt.Sprintf("%v, which is the ID of no command", id)
 }
 
-// diskSubject is a subject whose node treats it as a [pipeline.OnDisk].
+// diskSubject is a subject whose node treats it as a [contract.OnDisk].
 type diskSubject struct{ *subject }
 
-// Sync implements [pipeline.OnDisk].
+// Sync implements [contract.OnDisk].
 func (x diskSubject) Sync() (codec.LogID, error) { return x.applied, x.checkSync(false) }
 
-// backgroundSubject is a subject whose node treats it as a [pipeline.BackgroundSyncer].
+// backgroundSubject is a subject whose node treats it as a [contract.BackgroundSyncer].
 type backgroundSubject struct{ diskSubject }
 
 // startedSync is a call of the user's StartSync.
@@ -194,11 +194,11 @@ type startedSync struct {
 	wait func() (codec.LogID, error)
 }
 
-// StartSync implements [pipeline.BackgroundSyncer].
+// StartSync implements [contract.BackgroundSyncer].
 func (x backgroundSubject) StartSync() (func() (codec.LogID, error), error) {
 	started := &startedSync{position: x.position}
 	err := x.call("StartSync", 0, func() (err error) {
-		started.wait, err = x.tested.(pipeline.BackgroundSyncer).StartSync()
+		started.wait, err = x.tested.(contract.BackgroundSyncer).StartSync()
 		return err
 	})
 	if err != nil {
@@ -234,7 +234,7 @@ func (x *subject) awaitSync() error {
 	return nil
 }
 
-// Restore implements [pipeline.Snapshotter]. The power often fails right afterwards, since the next
+// Restore implements [contract.Snapshotter]. The power often fails right afterwards, since the next
 // Apply would hide a state that was not stored.
 func (x diskSubject) Restore(r io.Reader) error {
 	if n := x.n; n.rng.IntN(3) == 0 {
@@ -248,12 +248,12 @@ func (x diskSubject) Restore(r io.Reader) error {
 	return x.subject.Restore(r)
 }
 
-// Applied implements [pipeline.OnDisk]. It also sets the simulator's own state to the entry that
+// Applied implements [contract.OnDisk]. It also sets the simulator's own state to the entry that
 // the user's state machine has kept.
 func (x diskSubject) Applied() (codec.LogID, error) {
 	var kept codec.LogID
 	err := x.call("Applied", 0, func() (err error) {
-		kept, err = x.tested.(pipeline.OnDisk).Applied()
+		kept, err = x.tested.(contract.OnDisk).Applied()
 		return err
 	})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -27,10 +28,10 @@ func (n *node) drawVersion() codec.RuleVersion {
 	return newest
 }
 
-// RuleVersions implements [pipeline.Versioned].
+// RuleVersions implements [contract.Versioned].
 func (m *machine) RuleVersions() (oldest, newest codec.RuleVersion) { return 1, max(m.version, 1) }
 
-// RuleVersions implements [pipeline.Versioned].
+// RuleVersions implements [contract.Versioned].
 func (x *subject) RuleVersions() (oldest, newest codec.RuleVersion) {
 	has := pipeline.VersionsOf(x.tested)
 	return max(has.Oldest, 1), max(has.Newest, 1)
@@ -39,7 +40,7 @@ func (x *subject) RuleVersions() (oldest, newest codec.RuleVersion) {
 // refusedForVersion upgrades a node that has stopped, or did not start, because it lacks a version.
 // It reports whether that was why.
 func (n *node) refusedForVersion(err error) bool {
-	var refused *pipeline.RuleVersionError
+	var refused *contract.RuleVersionError
 	if !errors.As(err, &refused) || refused.Required <= refused.Newest {
 		return false
 	}
@@ -54,7 +55,7 @@ func (n *node) refusedForVersion(err error) bool {
 
 // checkVersion checks that an entry has the same version whenever it is applied, and one that the
 // state machine has.
-func (k *checker) checkVersion(n *node, e *pipeline.Entry) {
+func (k *checker) checkVersion(n *node, e *codec.Entry) {
 	if k.versions == nil {
 		k.versions = map[codec.LogID]codec.RuleVersion{}
 	}

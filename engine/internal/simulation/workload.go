@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
@@ -37,7 +38,7 @@ type op struct {
 	// in a session as the same command.
 	tries           int
 	session         *client // owner of its session; nil for none
-	in              session.ID
+	in              contract.SessionID
 	serial          uint64 // serial in that session
 	mayHaveHappened bool   // an earlier attempt may have been applied
 	sent            bool   // to a node that forwards it
@@ -68,7 +69,7 @@ type workload struct {
 	forwardTimeout time.Duration
 	// newestApplied has the highest number of an applied entry from each origin.
 	newestApplied map[nodeLife]uint64
-	registered    session.ID // the newest id created by a client
+	registered    contract.SessionID // the newest id created by a client
 }
 
 func (w *workload) init(s *run) {
@@ -182,21 +183,21 @@ func (w *workload) submit(n *node, number uint64) {
 			Op: session.OpCommand, Session: o.in, Serial: o.serial, Answered: c.answered, Data: p.Data,
 		})
 	}
-	w.put(n, attempt{op: number}, &p, func(r pipeline.Result, err error) { w.answered(n, number, r, err) })
+	w.put(n, attempt{op: number}, &p, func(r contract.Result, err error) { w.answered(n, number, r, err) })
 }
 
 // put passes a proposal to a node's intake. If the node does not lead, it often goes to its member
 // to be forwarded instead. done gets the answer, once.
-func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipeline.Result, error)) {
+func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(contract.Result, error)) {
 	if !n.up || n.fromEarlierCluster || len(n.outstanding) > 64 {
-		done(pipeline.Result{}, errRefused)
+		done(contract.Result{}, errRefused)
 		return
 	}
 	relays := w.s.relays() && a.opener == nil && w.rng.IntN(4) > 0
 	a.passed = !relays && !n.leads() && w.rng.IntN(3) > 0
 	n.outstanding = append(n.outstanding, a)
 	life := n.life
-	answer := func(r pipeline.Result, err error) {
+	answer := func(r contract.Result, err error) {
 		i := slices.Index(n.outstanding, a)
 		if i < 0 {
 			if n.life == life {
@@ -221,22 +222,22 @@ func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(pipel
 	}
 	if err != nil {
 		n.outstanding = n.outstanding[:len(n.outstanding)-1]
-		done(pipeline.Result{}, errRefused)
+		done(contract.Result{}, errRefused)
 		return
 	}
 	n.wake()
 }
 
-func (w *workload) submitAsync(n *node, p *pipeline.Proposal, answer func(pipeline.Result, error)) error {
+func (w *workload) submitAsync(n *node, p *pipeline.Proposal, answer func(contract.Result, error)) error {
 	return n.intake.SubmitAsync(p, w.follow(n, p, false, answer))
 }
 
 // submitUntil proposes like a blocking call whose context has a timeout.
-func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(pipeline.Result, error)) error {
+func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(contract.Result, error)) error {
 	ticket, err := n.intake.Enqueue(p, timeout, w.follow(n, p, true, answer))
 	if life := n.life; ticket != nil {
 		w.s.after(timeout, func() {
-			if n.life == life && n.intake.Withdraw(ticket, &pipeline.OverloadError{}) {
+			if n.life == life && n.intake.Withdraw(ticket, &contract.OverloadError{}) {
 				w.s.counts[CountWithdrawn]++
 				n.wake()
 			}
@@ -247,7 +248,7 @@ func (w *workload) submitUntil(n *node, p *pipeline.Proposal, timeout time.Durat
 
 // forward proposes through a node's leader. A client that has waited long enough leaves, like a
 // call of package engine whose context ends.
-func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func(pipeline.Result, error)) {
+func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func(contract.Result, error)) {
 	w.forwards++
 	if a.opener == nil {
 		w.ops[a.op].sent = true
@@ -260,7 +261,7 @@ func (w *workload) forward(n *node, a attempt, p *pipeline.Proposal, answer func
 	w.s.net.answerAgain(n)
 }
 
-func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(pipeline.Result, error)) {
+func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Duration, answer func(contract.Result, error)) {
 	c, life := &call{answer, n}, n.life
 	f := &replica.Forward{Caller: c, Proposal: *p, Timeout: timeout}
 	f.Proposal.Kind = cmp.Or(p.Kind, codec.EntryNormal)
@@ -268,18 +269,18 @@ func (w *workload) forwardUntil(n *node, p *pipeline.Proposal, timeout time.Dura
 	w.s.after(timeout, func() {
 		if c.done != nil && n.life == life {
 			n.post(func(m *replica.Inbox) { m.Abandon(f, errLeft) })
-			c.Answer(pipeline.Result{}, &pipeline.UnknownError{Cause: errLeft})
+			c.Answer(contract.Result{}, &contract.UnknownError{Cause: errLeft})
 		}
 	})
 }
 
-func (w *workload) answered(n *node, number uint64, r pipeline.Result, err error) {
+func (w *workload) answered(n *node, number uint64, r contract.Result, err error) {
 	o := &w.ops[number]
 	if o.session != nil {
 		o.session.answeredTo(n, number, r, err)
 		return
 	}
-	var lost *pipeline.UnknownError
+	var lost *contract.UnknownError
 	switch {
 	case err == nil:
 		w.s.check.answered(n, r.LogID, !o.sent)
@@ -295,13 +296,13 @@ func (w *workload) answered(n *node, number uint64, r pipeline.Result, err error
 
 // notDone reports whether an error proves that this attempt was not applied.
 func notDone(err error) bool {
-	return errors.Is(err, errRefused) || errors.Is(err, pipeline.ErrStopped) || errors.Is(err, pipeline.ErrBusy) ||
-		errors.As(err, new(*replica.NotLeaderError)) || errors.As(err, new(*replica.ForwardError)) ||
-		errors.As(err, new(*pipeline.ContextError))
+	return errors.Is(err, errRefused) || errors.Is(err, contract.ErrStopped) || errors.Is(err, contract.ErrBusy) ||
+		errors.As(err, new(*contract.NotLeaderError)) || errors.As(err, new(*contract.ForwardError)) ||
+		errors.As(err, new(*contract.ContextError))
 }
 
 // happened records that a client was told that its entry was applied, and where.
-func (w *workload) happened(n *node, number uint64, r pipeline.Result) {
+func (w *workload) happened(n *node, number uint64, r contract.Result) {
 	o := &w.ops[number]
 	if o.outcome != waiting {
 		w.s.violate("entry %d is answered twice", number)
@@ -362,18 +363,18 @@ func (w *workload) lost(n *node) {
 	waited := n.outstanding
 	n.outstanding = nil
 	for _, a := range waited {
-		err := &pipeline.UnknownError{Cause: errDown}
+		err := &contract.UnknownError{Cause: errDown}
 		if a.opener != nil {
 			a.opener.opened(0, err)
 		} else {
-			w.answered(n, a.op, pipeline.Result{}, err)
+			w.answered(n, a.op, contract.Result{}, err)
 		}
 	}
 }
 
 // applied checks an applied entry: a client proposed exactly that, was not told that it failed, and
 // it is applied at only one index.
-func (w *workload) applied(n *node, e *pipeline.Entry) {
+func (w *workload) applied(n *node, e *codec.Entry) {
 	if n.fromEarlierCluster {
 		return
 	}

@@ -60,7 +60,7 @@ type collecting struct {
 }
 
 // Collect implements [pipeline.Collector].
-func (c *collector) Collect(raw pipeline.Entry) (pipeline.Collected, error) {
+func (c *collector) Collect(raw codec.Entry) (pipeline.Collected, error) {
 	e, err := ReadEntry(raw.Data)
 	if err != nil {
 		return pipeline.Collected{}, err

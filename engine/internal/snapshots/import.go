@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/internal/session"
@@ -140,7 +141,7 @@ func needsImport(held, exported codec.LogID, base *codec.LogBase) (bool, error) 
 	}
 	// The new cluster has no entry at that index. The database is that of another cluster, and may
 	// be the only copy of it.
-	return false, &pipeline.StateMachineError{Call: "Applied", First: held.Index, Last: held.Index,
+	return false, &contract.StateMachineError{Call: "Applied", First: held.Index, Last: held.Index,
 		Cause: fmt.Errorf("it has applied entries up to %v of another cluster, but this one begins with an import at index %d: "+
 			"open the node with an empty state machine", held, base.ID.Index)}
 }

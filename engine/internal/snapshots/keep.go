@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/pipeline"
@@ -32,7 +33,7 @@ const (
 // Owner: the member's rounds.
 type keeping struct {
 	g         *Group
-	estimator pipeline.SizeEstimator // nil if the state machine does not implement it
+	estimator contract.SizeEstimator // nil if the state machine does not implement it
 	// estimate is the size of a state on disk at the newest snapshot, 0 if unknown.
 	estimate int64
 	// spaceBytes is the most that the disk allowed at that time.
@@ -48,8 +49,8 @@ type keeping struct {
 	applyTime  time.Duration
 }
 
-func newKeeping(g *Group, sm pipeline.StateMachine) keeping {
-	estimator, _ := sm.(pipeline.SizeEstimator)
+func newKeeping(g *Group, sm contract.StateMachine) keeping {
+	estimator, _ := sm.(contract.SizeEstimator)
 	return keeping{
 		g: g, estimator: estimator,
 		spaceBytes: math.MaxInt64, recheckAt: consensus.Never, applyTimes: newLogTotals(),

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -86,7 +87,7 @@ func (r *fileReader) Close() error { return r.close() }
 const ownName = "own.TEMP"
 
 // keepOwn saves the state machine's own state, and returns a function that reads it back, once.
-func (g *Group) keepOwn(source pipeline.SnapshotSource) (own func() (io.ReadCloser, error), err error) {
+func (g *Group) keepOwn(source contract.SnapshotSource) (own func() (io.ReadCloser, error), err error) {
 	size := int64(0)
 	if open := g.collector.open.Load(); open != nil {
 		size = int64(open.size) // the best guess: its own state is often about as large
@@ -132,7 +133,7 @@ func (g *Group) restoreRound() {
 	// No node can take a snapshot while the state is open, so end it on all of them.
 	drop := Entry{Step: StepDrop, Token: open.token}
 	err := g.member.Propose(&pipeline.Proposal{Data: drop.Append(nil), Kind: codec.EntryRestore, IfLeader: open.leader},
-		func(pipeline.Result, error) { g.env.Post(func() { g.dropping = false }) })
+		func(contract.Result, error) { g.env.Post(func() { g.dropping = false }) })
 	g.dropping = err == nil
 }
 

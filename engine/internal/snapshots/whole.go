@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -14,7 +15,7 @@ import (
 const stateBufferBytes = 32 << 10
 
 // WriteState writes a captured state whole, or fails. It turns a panic into an error.
-func WriteState(source pipeline.SnapshotSource, at codec.Index, to io.Writer) error {
+func WriteState(source contract.SnapshotSource, at codec.Index, to io.Writer) error {
 	return pipeline.Guard("WriteTo", at, at, func() error {
 		var reported int64
 		written, err := WriteFlushed(to, stateBufferBytes, func(w io.Writer) (err error) {

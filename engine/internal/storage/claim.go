@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/host"
-	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
@@ -159,7 +159,7 @@ func foreignSnapshot(base *codec.LogBase, id codec.NodeID, log codec.Incarnation
 	case member.Incarnation.IsZero() || member.Incarnation == log:
 		return nil
 	}
-	return &identity.IncarnationError{Node: id, Seen: member.Incarnation, Got: log}
+	return &contract.IncarnationError{Node: id, Seen: member.Incarnation, Got: log}
 }
 
 // CheckSnapshot rejects a member with an empty log and a snapshot that was taken with another log,

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -22,7 +22,7 @@ type Config struct {
 	// node that has the ID which it finds in its directory.
 	WAL wal.Config
 	// Log is the program's own log, or nil for one in files.
-	Log pipeline.Log
+	Log contract.Log
 	// Simulation replaces the operating system for the data directory if its FS is set. If it is
 	// Manual, nothing here runs concurrently with the caller, and NewWaiter must be set.
 	Simulation wal.Simulation

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Group is one member's use of a [Storage], from its start to its end.
@@ -19,7 +19,7 @@ type Group struct {
 	storage *Storage
 	id      codec.GroupID
 	// log is the member's view of the log. On a host, closing it ends only this member's use.
-	log pipeline.Log
+	log contract.Log
 }
 
 // Member is how the storage asks a running member for space. Its functions must not block, and
@@ -46,8 +46,8 @@ func (s *Storage) Group(id codec.GroupID) *Group {
 }
 
 // List adds the group to a host's list, with the kind of its state machine; see [Group.WhenListed].
-func (g *Group) List(sm pipeline.StateMachine) {
-	_, keepsOwnState := sm.(pipeline.OnDisk)
+func (g *Group) List(sm contract.StateMachine) {
+	_, keepsOwnState := sm.(contract.OnDisk)
 	g.storage.list.Opening(g.id, keepsOwnState)
 	// A simulation must be repeatable, so the list's goroutine may not outlive this call.
 	if g.storage.cfg.Simulation.Manual {
@@ -59,8 +59,8 @@ func (g *Group) List(sm pipeline.StateMachine) {
 // whether they can do without this node, so no other group may have data.
 func (g *Group) WhenListed(start func()) { g.storage.list.WhenListed(g.id, start) }
 
-// OpenLog opens the group's part of the log; see [pipeline.Log].
-func (g *Group) OpenLog(flushed func(seq uint64, err error)) (pipeline.GroupLog, codec.LogState, error) {
+// OpenLog opens the group's part of the log; see [contract.Log].
+func (g *Group) OpenLog(flushed func(seq uint64, err error)) (contract.GroupLog, codec.LogState, error) {
 	return g.log.Group(g.id, flushed)
 }
 

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -169,7 +169,7 @@ type purge struct {
 }
 
 // Answer implements [replica.Caller].
-func (p *purge) Answer(_ pipeline.Result, err error) { p.end(cmp.Or(err, errPurged)) }
+func (p *purge) Answer(_ contract.Result, err error) { p.end(cmp.Or(err, errPurged)) }
 
 // Waiter waits for the members and the log on behalf of a snapshot that needs space. All its calls
 // share one time limit.

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/fault"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/repair"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -23,7 +23,7 @@ import (
 // Storage is the open log of a process, and the directories around it. Any goroutine may use it.
 type Storage struct {
 	cfg                     Config
-	log                     pipeline.Log
+	log                     contract.Log
 	logPlace, snapshotPlace space.Place
 	lastRepair              time.Time
 	list                    *repair.GroupList // nil unless a host keeps its log in files
@@ -72,14 +72,14 @@ func Open(c Config) (*Storage, error) {
 	return s, nil
 }
 
-// FileLog adapts a log of package wal to [pipeline.Log]: only the type of Group's result differs.
+// FileLog adapts a log of package wal to [contract.Log]: only the type of Group's result differs.
 type FileLog struct{ *wal.Log }
 
 // OffersReports lets the storage call Purged and Damage.
 func (FileLog) OffersReports() {}
 
-// Group implements [pipeline.Log].
-func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+// Group implements [contract.Log].
+func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.OpenGroup(g, flushed)
 	if err != nil {
 		return nil, state, err
@@ -87,7 +87,7 @@ func (l FileLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.G
 	return group, state, nil
 }
 
-func (c *Config) openLog() (pipeline.Log, error) {
+func (c *Config) openLog() (contract.Log, error) {
 	if c.Log != nil {
 		return c.Log, nil
 	}
@@ -190,7 +190,7 @@ func (s *Storage) lockSnapshots() (err error) {
 }
 
 // Log returns the log of all groups.
-func (s *Storage) Log() pipeline.Log { return s.log }
+func (s *Storage) Log() contract.Log { return s.log }
 
 // LastRepair returns when the node last repaired itself, or zero if it never did.
 func (s *Storage) LastRepair() time.Time { return s.lastRepair }

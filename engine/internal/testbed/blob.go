@@ -7,7 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Blob is a state machine that stores the last entry, with hooks for failures.
@@ -15,13 +16,13 @@ type Blob struct {
 	Mu    sync.Mutex
 	State []byte
 
-	Applying func(pipeline.Entry) error
+	Applying func(codec.Entry) error
 	Reading  func()       // after each piece of a state that is restored
 	Closing  func() error // of a captured state
 }
 
-// Apply implements [pipeline.StateMachine].
-func (b *Blob) Apply(entries []pipeline.Entry, _ []pipeline.Result) error {
+// Apply implements [contract.StateMachine].
+func (b *Blob) Apply(entries []codec.Entry, _ []contract.Result) error {
 	for _, e := range entries {
 		if b.Applying != nil {
 			if err := b.Applying(e); err != nil {
@@ -56,12 +57,12 @@ func (s BlobSource) Close() error {
 	return nil
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (b *Blob) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (b *Blob) Snapshot() (contract.SnapshotSource, error) {
 	return BlobSource{bytes.NewBuffer(slices.Clone(b.Get())), b.Closing}, nil
 }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (b *Blob) Restore(r io.Reader) error {
 	var all []byte
 	for piece := make([]byte, 32<<10); ; {

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/site"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Costly is a [KeptRegister] whose entries take time. It is for tests in virtual time.
@@ -42,8 +42,8 @@ func (c *Costly) CallCost(d time.Duration) { c.cost.SetCallTime(d) }
 // Pause makes the next call of Apply take longer.
 func (c *Costly) Pause(d time.Duration) { c.cost.Stall(d) }
 
-// Apply implements [pipeline.StateMachine].
-func (c *Costly) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+// Apply implements [contract.StateMachine].
+func (c *Costly) Apply(entries []codec.Entry, results []contract.Result) error {
 	c.cost.SpendApply(len(entries))
 	return c.KeptRegister.Apply(entries, results)
 }
@@ -51,7 +51,7 @@ func (c *Costly) Apply(entries []pipeline.Entry, results []pipeline.Result) erro
 // RestoreCost sets the time that each Restore takes from now on.
 func (c *Costly) RestoreCost(d time.Duration) { c.cost.SetRestoreTime(d) }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (c *Costly) Restore(r io.Reader) error {
 	c.cost.SpendRestore()
 	return c.KeptRegister.Restore(r)

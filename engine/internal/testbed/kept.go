@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
-// KeptRegister is a register that implements [pipeline.Snapshotter].
+// KeptRegister is a register that implements [contract.Snapshotter].
 type KeptRegister struct {
 	Register
 	HooksMu  sync.Mutex
@@ -29,8 +29,8 @@ type RegisterState struct {
 	Hashes []uint32
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (s *KeptRegister) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (s *KeptRegister) Snapshot() (contract.SnapshotSource, error) {
 	s.Register.Mu.Lock()
 	defer s.Register.Mu.Unlock()
 	n := len(s.IDs)
@@ -72,7 +72,7 @@ func (s *registerSource) WriteTo(w io.Writer) (int64, error) {
 
 func (s *registerSource) Close() error { return nil }
 
-// Restore implements [pipeline.Snapshotter].
+// Restore implements [contract.Snapshotter].
 func (s *KeptRegister) Restore(r io.Reader) error {
 	state, err := ReadRegister(r)
 	if err != nil {

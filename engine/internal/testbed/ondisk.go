@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // DiskRegister is a register that stores its entries itself, with the log ID of the last one.
@@ -39,13 +39,13 @@ func NewDiskRegister(d *RegisterDisk) *DiskRegister {
 	return s
 }
 
-// Apply implements [pipeline.StateMachine].
-func (s *DiskRegister) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+// Apply implements [contract.StateMachine].
+func (s *DiskRegister) Apply(entries []codec.Entry, results []contract.Result) error {
 	s.Last = entries[len(entries)-1].ID
 	return s.Register.Apply(entries, results)
 }
 
-// Applied implements [pipeline.OnDisk].
+// Applied implements [contract.OnDisk].
 func (s *DiskRegister) Applied() (codec.LogID, error) {
 	if n := len(s.IDs); n > 0 {
 		s.Last = s.IDs[n-1]
@@ -53,7 +53,7 @@ func (s *DiskRegister) Applied() (codec.LogID, error) {
 	return s.Last, s.Disk.Lie
 }
 
-// Sync implements [pipeline.OnDisk].
+// Sync implements [contract.OnDisk].
 func (s *DiskRegister) Sync() (codec.LogID, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
@@ -63,8 +63,8 @@ func (s *DiskRegister) Sync() (codec.LogID, error) {
 	return s.Last, nil
 }
 
-// Snapshot implements [pipeline.Snapshotter].
-func (s *DiskRegister) Snapshot() (pipeline.SnapshotSource, error) {
+// Snapshot implements [contract.Snapshotter].
+func (s *DiskRegister) Snapshot() (contract.SnapshotSource, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	n := len(s.IDs)

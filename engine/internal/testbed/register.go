@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Register is a state machine that stores every entry with its index, and answers with the number
@@ -27,8 +27,8 @@ type Register struct {
 // NewRegister returns an empty register.
 func NewRegister() *Register { return &Register{Changed: make(chan struct{})} }
 
-// Apply implements [pipeline.StateMachine].
-func (s *Register) Apply(entries []pipeline.Entry, results []pipeline.Result) error {
+// Apply implements [contract.StateMachine].
+func (s *Register) Apply(entries []codec.Entry, results []contract.Result) error {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
 	if s.Fail != nil || s.Blind {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/pipeline"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -26,13 +26,13 @@ type diskLog struct {
 	state   codec.LogState
 }
 
-// simLog turns a [wal.Log] into a [pipeline.Log]; only the result type of Group differs.
+// simLog turns a [wal.Log] into a [contract.Log]; only the result type of Group differs.
 type simLog struct{ *wal.Log }
 
 // OffersReports lets the engine call Purged and Damage, as it does for its own log.
 func (simLog) OffersReports() {}
 
-func (l simLog) Group(g codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (l simLog) Group(g codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	group, state, err := l.Log.Group(g, flushed)
 	if err != nil {
 		return nil, state, err

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/netio"
 )
@@ -445,7 +445,7 @@ func TestLeaderWhoseStateMachineHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := testbed.AwaitEvent(t, s, func(e engine.RoleChanged) bool { return e.Before == consensus.Leader })
-		if _, ok := errors.AsType[*replica.ApplyStallError](e.Cause); !ok {
+		if _, ok := errors.AsType[*contract.ApplyStallError](e.Cause); !ok {
 			t.Errorf("it stepped down because of %v, want an ApplyStallError", e.Cause)
 		}
 		successor := c.LeaderAmong(c.Others(leader.NodeID()))

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // halting is an on-disk state machine whose WriteTo waits in the middle for the error to return, or
@@ -19,13 +19,13 @@ type halting struct {
 	goOn chan error
 }
 
-func (h halting) Snapshot() (pipeline.SnapshotSource, error) {
+func (h halting) Snapshot() (contract.SnapshotSource, error) {
 	source, err := h.OnDisk.Snapshot()
 	return haltingSource{source, h.goOn}, err
 }
 
 type haltingSource struct {
-	pipeline.SnapshotSource
+	contract.SnapshotSource
 	goOn chan error
 }
 

@@ -5,25 +5,25 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/netio"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
 
 // coldCounter counts the frames that a node reads from its log.
 type coldCounter struct {
-	pipeline.Log
+	contract.Log
 	reads atomic.Int64
 }
 
 type countedGroup struct {
-	pipeline.GroupLog
+	contract.GroupLog
 	reads *atomic.Int64
 }
 
-func (c *coldCounter) Group(id codec.GroupID, flushed func(uint64, error)) (pipeline.GroupLog, codec.LogState, error) {
+func (c *coldCounter) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {
 	g, state, err := c.Log.Group(id, flushed)
 	return countedGroup{g, &c.reads}, state, err
 }
@@ -94,7 +94,7 @@ func testManySmallFramesAreReadTogether(t *testing.T) {
 	}
 	var nodes []*engine.Raft
 	var states []*testbed.Register
-	for id, l := range []pipeline.Log{log, engine.MemoryLog()} {
+	for id, l := range []contract.Log{log, engine.MemoryLog()} {
 		cfg := engine.Config{NodeID: codec.NodeID(id + 1), ClusterID: "test", Log: l, Transport: net.Transport(codec.NodeID(id+1), "test", l.Incarnation())}
 		testbed.ShortTimeouts(&cfg)
 		sm := testbed.NewRegister()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/replica"
@@ -28,7 +29,7 @@ const (
 // Owner: the [memo] that has made it.
 type node struct {
 	// Transport is nil. A member calls only [node.Send].
-	pipeline.Transport
+	contract.Transport
 
 	id       codec.NodeID
 	cluster  *cluster
@@ -54,11 +55,11 @@ type node struct {
 // stateless is a state machine without a state. The checks look at the committed entries instead.
 type stateless struct {
 	// Snapshotter is nil, since [snapshots] asks for no state.
-	pipeline.Snapshotter
+	contract.Snapshotter
 }
 
-func (stateless) Apply([]pipeline.Entry, []pipeline.Result) error { return nil }
-func (stateless) Restore(io.Reader) error                         { return nil }
+func (stateless) Apply([]codec.Entry, []contract.Result) error { return nil }
+func (stateless) Restore(io.Reader) error                      { return nil }
 
 func incarnationOf(id codec.NodeID) codec.Incarnation { return codec.Incarnation{byte(id), 0xd1, 0x5c} }
 
@@ -196,9 +197,9 @@ func (n *node) pass(d time.Duration) {
 }
 
 // Answer implements [replica.Caller]. Any request may be refused.
-func (n *node) Answer(pipeline.Result, error) {}
+func (n *node) Answer(contract.Result, error) {}
 
-// Send implements [pipeline.Transport].
+// Send implements [contract.Transport].
 func (n *node) Send(lane codec.Lane, packets []codec.Packet) {
 	for i := range packets {
 		n.checkClaim(&packets[i].Message)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -166,6 +167,6 @@ func (o *observer) notePromises(in *consensus.Input, out *consensus.Output) {
 func (o *observer) Proposed(codec.FrameMeta, pipeline.Traces) {}
 func (o *observer) Committed(codec.Index)                     {}
 
-func (o *observer) Forwarded(replica.TraceParent, string, int) (func(pipeline.StageTime), func(codec.LogID, error)) {
+func (o *observer) Forwarded(contract.TraceParent, string, int) (func(contract.StageTime), func(codec.LogID, error)) {
 	return nil, nil
 }

@@ -1,0 +1,101 @@
+package contract
+
+import "github.com/millrace/millrace/codec"
+
+// Log is a durable log that replaces the write-ahead log; see Config. Its methods may be called
+// from any goroutine, concurrently with each other and with those of its groups. Package
+// engine/storagetest tests an implementation.
+//
+// The node also uses RememberPeer as a small key-value store, for its cluster fingerprint, epochs,
+// floor and peer addresses (docs/design.md defines these terms). It stores these records under
+// synthetic node IDs: 0, and IDs with bit 63 set. Their values are 16 arbitrary bytes, possibly all
+// zero, and are overwritten over time. A Log must store every ID and value unchanged and return
+// them from Peers. It must not validate them, or drop IDs that are not in the membership.
+//
+// # Optional methods
+//
+// A custom Log may have the methods below. Each must behave like the method of the same name on
+// wal.Log. The engine uses methods that are listed together only if the type has all of them. The
+// indented line says what happens without them.
+//
+//	Groups() []codec.GroupID
+//	GroupsRemoved() []codec.GroupID
+//	    groups that are not open are unknown, and a removal is not finished at the next start
+//	HasGroup(codec.GroupID) (bool, bool)
+//	    a host searches the list of all groups to find one
+//	AskSnapshots(int64, func(codec.GroupID, bool) bool)
+//	FreeSpares() bool
+//	OnFullDisk(func() bool)
+//	    log and snapshots make no room for each other, and LogBytesMax has no effect
+//	AwaitReclaim(context.Context)
+//	OnDamage(func(codec.GroupID, codec.Index, error))
+//	    damaged entries are not purged, nor are kept entries when a snapshot needs room
+//	OffersReports()
+//	Purged(codec.GroupID) codec.Index
+//	    on a host's full disk, groups that are not open give up fewer snapshots
+//	Damage() []wal.Damage
+//	OffersReports()
+//	    a host's health does not show damage that no group is going to purge
+//	Stats() wal.Stats
+//	    the metrics have no counters of the log
+//
+// The engine does not know where a custom Log has its files, whatever methods it has. It therefore
+// takes no early snapshot when that disk is nearly full, deletes none of the log's damaged files,
+// and does not record in SnapshotDir which log the snapshots belong to.
+//
+// OffersReports is a marker, and is never called. It allows the engine to call the method that is
+// listed with it, since a type may have one of that name for its own purposes. Embedding does not
+// provide it.
+//
+// A wrapper that embeds the interface has none of these methods, whatever it wraps. It must forward
+// them, or embed the concrete type. Open and OpenHost log a warning if a type hides the methods
+// of a value in one of its fields, has only some of the methods that are listed together, or has
+// one with a different signature or a pointer receiver.
+type Log interface {
+	// Incarnation returns the random identity that was created together with the log.
+	Incarnation() codec.Incarnation
+
+	// Peers returns the latest value that RememberPeer stored for each ID.
+	Peers() map[codec.NodeID]codec.Incarnation
+
+	// RememberPeer stores a peer's incarnation durably, and calls done once, on any goroutine,
+	// possibly before it returns. done doesn't block.
+	RememberPeer(id codec.NodeID, incarnation codec.Incarnation, done func(error))
+
+	// Group opens one group's part and returns the state found in it. The log calls flushed(seq,
+	// nil), on any goroutine, once every write up to seq is durable. A call with an error is the
+	// last one, and means that no further write will become durable. A repeated seq means that the
+	// disk is working on other groups' writes first: without such calls, a leader mistakes a long
+	// wait for a stalled disk and steps down. flushed doesn't block, so Submit may call it.
+	Group(group codec.GroupID, flushed func(seq uint64, err error)) (GroupLog, codec.LogState, error)
+
+	// Close makes everything submitted durable, seals the log and frees its resources. It returns
+	// the error that made the log unusable, if any.
+	Close() error
+}
+
+// GroupLog is one group's part of a [Log]. Its methods are called by one goroutine, concurrently
+// with those of other groups.
+//
+// A GroupLog may also have these methods of wal.Group; see "Optional methods" at [Log].
+//
+//	Close() error
+//	    a host can't tell the log that a group is closed, so it may fail to open it again
+//	Trim()
+//	    the frames of a burst stay in memory until the next write
+//	Release(codec.Index)
+//	    frames that won't be read again stay in memory longer
+type GroupLog interface {
+	// Submit queues a write and returns at once. Writes become durable in order. The log may keep
+	// the frame and the bases in w, which never change, but not w itself.
+	Submit(w *codec.LogWrite)
+
+	// Frame returns the frame that contains index, if it is in memory. Frames that are not yet
+	// durable must be in memory.
+	Frame(index codec.Index) (codec.Frame, bool)
+
+	// ReadFrame reads the frame that contains index, from memory or disk, and calls done on any
+	// goroutine, possibly before it returns. An index outside the log is an error. A read may also
+	// fail if its entry is truncated meanwhile; the node then retries.
+	ReadFrame(index codec.Index, done func(codec.Frame, error))
+}

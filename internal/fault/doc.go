@@ -1,0 +1,2 @@
+// Package fault makes the errors for invalid settings and arguments.
+package fault
