@@ -67,11 +67,8 @@
 //
 // The other calls work only on the leader:
 //
-//   - [Raft.Propose] is Submit without options, and [Raft.ProposeIf] is Submit with
-//     [Proposal].IfLeader.
+//   - [Raft.Propose] is Submit without options.
 //   - [Raft.ProposeBatch] writes several entries and waits for all. It is not atomic.
-//   - [Raft.ProposeAsync] and [Raft.ProposeAsyncContext] are like SubmitAsync, but their writes
-//     can't be canceled and are exempt from load shedding.
 //
 // The fastest way to write is to put several commands in one entry, which Apply splits.
 // "Writing a lot" in docs/guide.md compares the ways.

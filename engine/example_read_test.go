@@ -112,7 +112,7 @@ func ExampleRaft_ProposeBatch() {
 }
 
 // Write many values without waiting for each.
-func ExampleRaft_ProposeAsync() {
+func ExampleRaft_SubmitAsync_many() {
 	ctx := context.Background()
 	nodes, _, leader := openShelves(ctx, func(*engine.Config) {})
 	for _, n := range nodes {
@@ -120,9 +120,10 @@ func ExampleRaft_ProposeAsync() {
 	}
 	answers := make(chan string, 3)
 	for _, value := range []string{"cup", "book", "lamp"} {
-		err := nodes[leader].ProposeAsync([]byte(value), func(r engine.Result, err error) {
-			answers <- fmt.Sprintf("%q %v", r.Data, err) // must not block
+		err := nodes[leader].SubmitAsync(context.Background(), engine.Proposal{Data: []byte(value)}, func(r engine.Result, err error) {
+			answers <- fmt.Sprintf("%q %v", r.Data, err)
 		})
+
 		if err != nil { // such as a BusyError, if there is no room
 			fmt.Println(err)
 		}
@@ -137,7 +138,7 @@ func ExampleRaft_ProposeAsync() {
 }
 
 // Follow single calls through a node, by a value in their context.
-func ExampleRaft_ProposeAsyncContext() {
+func ExampleObserver_trace() {
 	type name struct{}
 	follow := func(ctx context.Context, call engine.TracedCall) *engine.CallTrace {
 		who, ok := ctx.Value(name{}).(string)
@@ -154,7 +155,7 @@ func ExampleRaft_ProposeAsyncContext() {
 		defer n.Close()
 	}
 	answered := make(chan error)
-	err := nodes[leader].ProposeAsyncContext(context.WithValue(ctx, name{}, "Ann"), []byte("cup"), func(_ engine.Result, err error) { answered <- err })
+	err := nodes[leader].SubmitAsync(context.WithValue(ctx, name{}, "Ann"), engine.Proposal{Data: []byte("cup")}, func(_ engine.Result, err error) { answered <- err })
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func ExampleSession() {
 	if err := session.Close(ctx); err != nil {
 		log.Fatal(err)
 	}
-	_, err = session.Propose(ctx, []byte("1"))
+	_, err = node.Submit(ctx, engine.Proposal{Data: []byte("1"), Session: session})
 	var expired *engine.SessionExpiredError
 	fmt.Println("expired:", errors.As(err, &expired))
 	fmt.Println("same session:", expired.Session == kept.ID)
@@ -118,7 +118,7 @@ func ExampleRaft_OpenSession() {
 	if _, err := session.Reserve(); err != nil {
 		log.Fatal(err)
 	}
-	result, err := session.Propose(ctx, []byte("10"))
+	result, err := node.Submit(ctx, engine.Proposal{Data: []byte("10"), Session: session})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func ExampleRaft_OpenSession() {
 
 // A program that keeps state outside the log while it leads proposes on condition that it still
 // does.
-func ExampleRaft_ProposeIf() {
+func ExampleRaft_Submit_ifLeader() {
 	node, err := alone(&deposits{})
 	if err != nil {
 		log.Fatal(err)
@@ -147,13 +147,13 @@ func ExampleRaft_ProposeIf() {
 	defer node.Close()
 	ctx := context.Background()
 	lead := node.Metrics().Vote.Leader
-	result, err := node.ProposeIf(ctx, lead, []byte("10"))
+	result, err := node.Submit(ctx, engine.Proposal{Data: []byte("10"), IfLeader: lead})
 	if err != nil {
 		log.Fatal(err)
 	}
 	fmt.Printf("%s\n", result.Data)
 	lead.Term += 7
-	_, err = node.ProposeIf(ctx, lead, []byte("10"))
+	_, err = node.Submit(ctx, engine.Proposal{Data: []byte("10"), IfLeader: lead})
 	fmt.Println("leadership error:", errors.As(err, new(*engine.LeadershipError)))
 	// Output:
 	// 10

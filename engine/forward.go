@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/internal/session"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -76,17 +75,6 @@ func (r *Raft) forward(ctx context.Context, p *Proposal, kind codec.EntryKind, t
 func (r *Raft) postForward(
 	ctx context.Context, p *Proposal, kind codec.EntryKind, t *CallTrace,
 ) (*forwardCall, <-chan time.Time, error) {
-	limit := r.cfg.ProposalBytesMax
-	if kind == codec.EntrySession {
-		limit += session.HeaderBytesMax
-	}
-	switch {
-	case p.Committed != nil:
-		return nil, nil, errCommittedForward("Submit")
-	case len(p.Data) > limit:
-		r.refused.tooLarge.Add(1)
-		return nil, nil, fmt.Errorf("proposal of %d bytes, limit %d: %w", len(p.Data), limit, ErrTooLarge)
-	}
 	t.forwards(r.publishedStatus.Load().Leader.ID)
 	c := r.newForwardCall()
 	f := &c.request

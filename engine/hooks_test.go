@@ -39,7 +39,7 @@ func (r *Raft) SubmitRestore(ctx context.Context, e snapshots.Entry) error {
 
 // OpenSessionAsync calls fn once the session is open, or can't be.
 func (r *Raft) OpenSessionAsync(id SessionID, fn func(Result, error)) error {
-	return r.intake.SubmitAsync(&pipeline.Proposal{Data: registration(id, &r.cfg), Kind: codec.EntrySession}, fn)
+	return r.intake.SubmitAsync(context.Background(), &pipeline.Proposal{Data: registration(id, &r.cfg), Kind: codec.EntrySession}, fn)
 }
 
 // Describe and RecoverOn are parts of [StoppedNode.Examine] and [Recover], on a file system in

@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -107,7 +108,7 @@ func TestHostNamesTheGroupsThatWaitForAPeer(t *testing.T) {
 		h := ledByFirstHost(t, nil)
 		r := h.Rafts[0][2]
 		write := func() {
-			if err := r.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+			if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 			<-time.After(200 * time.Millisecond)

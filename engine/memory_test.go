@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"context"
 	"errors"
 	"runtime"
 	"testing"
@@ -31,7 +32,9 @@ func TestCallersCountUntilTheyAreAnswered(t *testing.T) {
 	const most = (unapplied+2*intake)/pipeline.EntryOverhead + 1
 	data, sessions := make([]byte, 8), engine.SessionID(0)
 	for name, propose := range map[string]func(*engine.Raft, func(engine.Result, error)) error{
-		"plain": func(r *engine.Raft, fn func(engine.Result, error)) error { return r.ProposeAsync(data, fn) },
+		"plain": func(r *engine.Raft, fn func(engine.Result, error)) error {
+			return r.SubmitAsync(context.Background(), engine.Proposal{Data: data}, fn)
+		},
 		"session": func(r *engine.Raft, fn func(engine.Result, error)) error {
 			sessions++
 			return r.OpenSessionAsync(sessions, fn)
@@ -40,7 +43,7 @@ func TestCallersCountUntilTheyAreAnswered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			sm := &halted{make(chan struct{})}
 			r := testbed.OpenAlone(t, sm, func(cfg *engine.Config) { cfg.UnappliedBytesMax, cfg.IntakeBytesMax = unapplied, intake })
-			if err := r.ProposeAsync(data, func(engine.Result, error) {}); err != nil { // something for the state machine to stand at
+			if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: data}, func(engine.Result, error) {}); err != nil { // something for the state machine to stand at
 				t.Fatal(err)
 			}
 			taken, answers := 0, make(chan error, 2*most)
@@ -129,7 +132,7 @@ func TestBoundsHoldWhatANodeTakes(t *testing.T) {
 func fillUp(t *testing.T, r *engine.Raft, data []byte, bytes int, heldUp bool) {
 	t.Helper()
 	for taken := 0; taken < bytes; {
-		err := r.ProposeAsync(data, func(engine.Result, error) {})
+		err := r.SubmitAsync(context.Background(), engine.Proposal{Data: data}, func(engine.Result, error) {})
 		switch m := r.Metrics; {
 		case err == nil:
 			taken += len(data) + pipeline.EntryOverhead

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // Observer has callbacks that receive a node's timings. Each may be nil. Stages, SyncTime and
@@ -19,8 +17,7 @@ type Observer struct {
 	SyncTime, ApplyTime func(time.Duration)
 	// Trace is called at the start of each call that proposes entries, with its context, on the
 	// caller's goroutine. It returns the callbacks that trace this call, or nil to skip the call at
-	// no further cost. It is not called for [Raft.ProposeAsync], which has no context, or for
-	// [Raft.Restore], which proposes too many entries.
+	// no further cost. It is not called for [Raft.Restore], which proposes too many entries.
 	//
 	// The leader also calls it for proposals that another node has forwarded with a [TraceParent],
 	// on its own goroutine and with an empty context. It must not block.
@@ -153,33 +150,6 @@ type tracedContext struct {
 
 // Span implements [replica.TracedContext].
 func (c *tracedContext) Span() (TraceParent, string) { return c.parent, c.state }
-
-// proposeTraced is [Raft.Propose] for a traced call. It copies the data: if it passed on the
-// caller's, the compiler would move the data of all calls of Propose to the heap.
-func (r *Raft) proposeTraced(ctx context.Context, data []byte, t *CallTrace) (result Result, err error) {
-	if r.publishedStatus.Load().Leads {
-		result, err = r.intake.Submit(ctx, &pipeline.Proposal{Data: bytes.Clone(data), Observe: t.Stage})
-	} else {
-		err = r.refuse(1)
-	}
-	t.end(result.LogID, err)
-	return result, err
-}
-
-// proposeBatchTraced is [Raft.ProposeBatch] for a traced call.
-func (r *Raft) proposeBatchTraced(ctx context.Context, datas [][]byte, t *CallTrace) (results []Result, err error) {
-	if r.publishedStatus.Load().Leads {
-		results, err = r.intake.SubmitBatch(ctx, datas, t.Stage)
-	} else {
-		err = r.refuse(len(datas))
-	}
-	var first LogID
-	if len(results) > 0 {
-		first = results[0].LogID
-	}
-	t.end(first, err)
-	return results, err
-}
 
 // bothTraces returns a tracer that asks both, or the one that is not nil.
 func bothTraces(one, other tracer) tracer {

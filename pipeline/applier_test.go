@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -65,7 +66,7 @@ func frameWith(t *testing.T, first codec.Index, entries ...string) (codec.Frame,
 	var mu sync.Mutex
 	var got []string
 	for _, e := range entries {
-		if err := in.ProposeAsync([]byte(e), func(r contract.Result, err error) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte(e)}, func(r contract.Result, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			got = append(got, fmt.Sprintf("%d:%s:%v", r.LogID.Index, r.Data, err))

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -11,7 +12,7 @@ import (
 
 func submit(t *testing.T, in *Intake, p Proposal) {
 	t.Helper()
-	if err := in.SubmitAsync(&p, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &p, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -21,7 +22,7 @@ func submit(t *testing.T, in *Intake, p Proposal) {
 func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 3})
 	lead := codec.LeaderID{Term: 7, Node: 2}
-	if err := in.ProposeAsync([]byte("a"), func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("a")}, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	submit(t, in, Proposal{Data: []byte("b")})
@@ -51,7 +52,7 @@ func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 	if got != want || data != "abcdefgggg" {
 		t.Fatalf("batches %s with %s, want %s", got, data, want)
 	}
-	err := in.SubmitAsync(&Proposal{Kind: codec.EntryMembership}, nil)
+	err := in.SubmitAsync(context.Background(), &Proposal{Kind: codec.EntryMembership}, nil)
 	if err == nil || err.Error() != "proposal of kind membership, want a kind that carries commands: normal, session or restore" {
 		t.Fatalf("a membership was accepted: %v", err)
 	}
@@ -92,7 +93,7 @@ func TestNoticesNameTheirEntries(t *testing.T) {
 func TestBusyErrorSaysWhatIsFull(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{BytesMax: 100})
 	submit(t, in, Proposal{Data: make([]byte, 50)})
-	err := in.SubmitAsync(&Proposal{Data: make([]byte, 50)}, func(contract.Result, error) {})
+	err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 50)}, func(contract.Result, error) {})
 	var busy *contract.BusyError
 	if !errors.Is(err, contract.ErrBusy) || !errors.As(err, &busy) || *busy != (contract.BusyError{What: "intake", Bytes: 50 + EntryOverhead, Limit: 100}) ||
 		err.Error() != fmt.Sprintf("intake holds %d of 100 bytes: busy", 50+EntryOverhead) {
@@ -112,7 +113,7 @@ func TestAttrsAllocateNothing(t *testing.T) {
 	var batches []*Batch
 	round := func() {
 		for range 500 {
-			if err := in.SubmitAsync(&p, fn); err != nil {
+			if err := in.SubmitAsync(context.Background(), &p, fn); err != nil {
 				t.Fatal(err)
 			}
 		}

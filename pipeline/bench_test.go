@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"unsafe"
@@ -20,7 +21,7 @@ func BenchmarkBatch(b *testing.B) {
 			var batches []*Batch
 			b.ReportAllocs()
 			for n := 1; b.Loop(); n++ {
-				if err := in.ProposeAsync(data, fn); err != nil {
+				if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, fn); err != nil {
 					b.Fatal(err)
 				}
 				if n%entries > 0 {

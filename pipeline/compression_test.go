@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"bytes"
+	"context"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
@@ -28,7 +29,7 @@ func TestOwnFramesAreNotUnpacked(t *testing.T) {
 	}
 	const size = 4096
 	for i, c := range []codec.Compression{codec.CompressionS2, codec.CompressionZstd, codec.CompressionNone} {
-		if err := in.ProposeAsync(bytes.Repeat([]byte{byte(i)}, size), func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: bytes.Repeat([]byte{byte(i)}, size)}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		b := in.Take(nil)[0]
@@ -66,7 +67,7 @@ func TestUnpackedCopiesAreBounded(t *testing.T) {
 		var ends []func()
 		kept := 0
 		for i := range codec.Index(backlog) {
-			if err := in.ProposeAsync(data, func(contract.Result, error) {}); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(contract.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 			b := in.Take(nil)[0]

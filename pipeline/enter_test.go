@@ -18,7 +18,7 @@ type entrance func(ctx context.Context, in *Intake, data []byte, done func(contr
 func submitsAsync(p Proposal) entrance {
 	return func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
 		p.Data = data
-		if err := in.SubmitAsyncContext(ctx, &p, done); err != nil {
+		if err := in.SubmitAsync(ctx, &p, done); err != nil {
 			done(contract.Result{}, err)
 		}
 	}
@@ -35,15 +35,10 @@ func eachEntrance(t *testing.T, test func(t *testing.T, data []byte, propose fun
 			_, err := in.ProposeBatch(ctx, [][]byte{data[:1], data[1:]})
 			done(contract.Result{}, err)
 		},
-		"ProposeAsync": func(_ context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
-			if err := in.ProposeAsync(data, done); err != nil {
-				done(contract.Result{}, err)
-			}
-		},
-		"SubmitAsyncContext": submitsAsync(Proposal{}),
-		"Bulk":               submitsAsync(Proposal{Bulk: true}),
-		"Forward":            submitsAsync(Proposal{Forward: true}),
-		"Committed":          submitsAsync(Proposal{Committed: func(codec.LogID) {}}),
+		"SubmitAsync": submitsAsync(Proposal{}),
+		"Bulk":        submitsAsync(Proposal{Bulk: true}),
+		"Forward":     submitsAsync(Proposal{Forward: true}),
+		"Committed":   submitsAsync(Proposal{Committed: func(codec.LogID) {}}),
 	} {
 		for _, size := range []int{10, largeBytes} {
 			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {

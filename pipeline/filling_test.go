@@ -54,7 +54,7 @@ func submitWord(t *testing.T, in *Intake, word string) {
 	}
 	if word[0] == 'p' || word[0] == 's' {
 		go func() { check(in.Submit(t.Context(), p)) }()
-	} else if err := in.SubmitAsync(p, check); err != nil {
+	} else if err := in.SubmitAsync(context.Background(), p, check); err != nil {
 		t.Fatal(err)
 	}
 }

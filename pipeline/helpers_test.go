@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -29,7 +30,7 @@ func takeLarge(t *testing.T, seed byte, n int) (*Intake, []*Batch) {
 		if i/2%4 == 3 {
 			_, _ = random.Read(data) // never fails
 		}
-		if err := in.ProposeAsync(data, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(contract.Result, error) {}); err != nil {
 			t.Error(err)
 		}
 	}

@@ -107,7 +107,7 @@ func TestProposeCopiesItsData(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	data := []byte("before")
 	got := make(chan contract.Result, 1)
-	if err := in.ProposeAsync(data, func(r contract.Result, _ error) { got <- r }); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(r contract.Result, _ error) { got <- r }); err != nil {
 		t.Fatal(err)
 	}
 	copy(data, "after!")
@@ -121,11 +121,11 @@ func TestBatchesCloseAtTheirLimits(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameBytesMax: 200, FrameEntriesMax: 4})
 	ignore := func(contract.Result, error) {}
 	for range 9 {
-		if err := in.ProposeAsync(make([]byte, 10), ignore); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 10)}, ignore); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := in.ProposeAsync(make([]byte, 1000), ignore); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 1000)}, ignore); err != nil {
 		t.Fatal(err)
 	}
 	batches := in.Take(nil)
@@ -142,10 +142,10 @@ func TestBatchesCloseAtTheirLimits(t *testing.T) {
 func TestFullIntakeBlocksOrIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 100})
-		if err := in.ProposeAsync(make([]byte, 90), func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 90)}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
-		if err := in.ProposeAsync(make([]byte, 20), func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 20)}, func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
 			t.Fatalf("a full intake answered %v, want ErrBusy", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -182,7 +182,7 @@ func TestIntakesShareALimit(t *testing.T) {
 	flood, other := newTestIntake(t, IntakeConfig{FrameBytesMax: 10_000, Part: shared.Part()}), newTestIntake(t, IntakeConfig{Part: shared.Part()})
 	fill := func(in *Intake) {
 		for err := error(nil); err == nil; {
-			if err = in.ProposeAsync(make([]byte, 1000), func(contract.Result, error) {}); err != nil && !errors.Is(err, contract.ErrBusy) {
+			if err = in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 1000)}, func(contract.Result, error) {}); err != nil && !errors.Is(err, contract.ErrBusy) {
 				t.Fatal(err)
 			}
 		}
@@ -245,13 +245,13 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 	if !errors.Is(err, codec.ErrTooLarge) || err.Error() != "proposal of 11 bytes, limit 10: too large" {
 		t.Fatalf("got %v", err)
 	}
-	if err := in.ProposeAsync(make([]byte, 11), func(contract.Result, error) {}); !errors.Is(err, codec.ErrTooLarge) {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 11)}, func(contract.Result, error) {}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 9), make([]byte, 9), make([]byte, 9)}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
-	if err := in.ProposeAsync(nil, nil); err == nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, nil); err == nil {
 		t.Fatal("a nil function was accepted")
 	}
 	if len(in.Take(nil)) != 0 {
@@ -262,7 +262,7 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 func TestClosedIntakeRefusesAndWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 10})
-		if err := in.ProposeAsync(make([]byte, 10), func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 10)}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		got := make(chan error, 1)
@@ -311,7 +311,7 @@ func TestLostCallersLearnWhereTheirOwnEntriesStood(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	var got []codec.LogID
 	for range 3 {
-		if err := in.ProposeAsync(nil, func(_ contract.Result, err error) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, func(_ contract.Result, err error) {
 			var unknown *contract.UnknownError
 			if errors.As(err, &unknown) && errors.Is(err, contract.ErrStopped) {
 				got = append(got, unknown.LogID)
@@ -349,7 +349,7 @@ func TestNoAllocationPerEntry(t *testing.T) {
 	var batches []*Batch
 	round := func() {
 		for range entries {
-			if err := in.ProposeAsync(data, fn); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, fn); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -378,7 +378,7 @@ func BenchmarkProposeAsync(b *testing.B) {
 	var batches []*Batch
 	b.ReportAllocs()
 	for n := 0; b.Loop(); n++ {
-		if err := in.ProposeAsync(data, fn); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, fn); err != nil {
 			b.Fatal(err)
 		}
 		if n%256 == 255 {
@@ -429,7 +429,7 @@ func TestReadyWaitsForAsMuchAsIsAwaited(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	propose := func() (called bool) {
 		t.Helper()
-		if err := in.ProposeAsync([]byte("x"), func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		select {

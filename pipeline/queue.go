@@ -312,7 +312,7 @@ func (in *Intake) refuse(t *Ticket, err error) {
 	case w.call != nil:
 		w.call.fail(t.entries.count, err)
 	case w.ordered && in.cfg.Callbacks != nil && t.ctx.Done() != nil:
-		// This is a call of [Intake.SubmitAsyncContext], whose callback must not run concurrently
+		// This is a call of [Intake.SubmitAsync], whose callback must not run concurrently
 		// with those of other calls.
 		//
 		// The call counts until it is answered. Otherwise refusals could pile up without a bound

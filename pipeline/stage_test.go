@@ -52,8 +52,8 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			_, err := in.ProposeBatch(context.Background(), [][]byte{{1}, {2}, {3}})
 			done <- err
 		},
-		"ProposeAsync": func(in *Intake, done chan<- error) {
-			if err := in.ProposeAsync([]byte("x"), func(_ contract.Result, err error) { done <- err }); err != nil {
+		"SubmitAsync": func(in *Intake, done chan<- error) {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -64,7 +64,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(&Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -90,7 +90,7 @@ func TestObservedProposals(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(&Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ contract.Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -180,7 +180,7 @@ func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	propose := func(in *Intake) chan error {
 		done := make(chan error, 1)
-		if err := in.ProposeAsync([]byte("x"), func(_ contract.Result, err error) { done <- err }); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
 			t.Fatal(err)
 		}
 		return done
@@ -224,10 +224,10 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 	cfg.BytesMax = 1
 	in := newTestIntake(t, cfg)
 	ignore := func(contract.Result, error) {}
-	if err := in.ProposeAsync([]byte("x"), ignore); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, ignore); err != nil {
 		t.Fatal(err)
 	}
-	if err := in.ProposeAsync([]byte("x"), ignore); !errors.Is(err, contract.ErrBusy) {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, ignore); !errors.Is(err, contract.ErrBusy) {
 		t.Fatal(err)
 	}
 	b := in.Take(nil)[0]
@@ -244,7 +244,7 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{Sampling: Sampling{Interval: time.Nanosecond}})
 	for range 1000 {
-		if err := in.ProposeAsync([]byte("x"), func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}

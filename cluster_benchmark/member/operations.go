@@ -85,7 +85,9 @@ func (m *replica) append(ctx context.Context, r *request) ([]byte, error) {
 		way = WriteForwarded
 	case m.cfg.Fault == FaultAcknowledgeEarly && way != WriteInSession && m.leads():
 		// Goroutine: proposes the write, or fails to if the node has closed; ends at once.
-		time.AfterFunc(earlyBy, func() { _ = m.raft.ProposeAsync(data, func(engine.Result, error) {}) })
+		time.AfterFunc(earlyBy, func() {
+			_ = m.raft.SubmitAsync(context.Background(), engine.Proposal{Data: data}, func(engine.Result, error) {})
+		})
 		return nil, &engine.AppliedError{}
 	}
 	var result engine.Result

@@ -122,7 +122,14 @@ func (c *ceiling) answer(b *pipeline.Batch) {
 }
 
 // Proposer returns the intake.
-func (c *ceiling) Proposer() (load.Proposer, error) { return c.intake, nil }
+func (c *ceiling) Proposer() (load.Proposer, error) { return intake{c.intake}, nil }
+
+// intake is a [load.Proposer] without an engine around it.
+type intake struct{ *pipeline.Intake }
+
+func (in intake) ProposeAsync(data []byte, fn func(contract.Result, error)) error {
+	return in.SubmitAsync(context.Background(), &pipeline.Proposal{Data: data}, fn)
+}
 
 // Close answers all waiting writes and ends all goroutines.
 func (c *ceiling) Close() error {

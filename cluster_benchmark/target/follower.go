@@ -10,6 +10,14 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
+// Direct is a [load.Proposer] that writes at the leader.
+type Direct struct{ *engine.Raft }
+
+// ProposeAsync later calls fn with the answer to a write that can't be canceled.
+func (d Direct) ProposeAsync(data []byte, fn func(engine.Result, error)) error {
+	return d.SubmitAsync(context.Background(), engine.Proposal{Data: data}, fn)
+}
+
 // Forwarder is a [load.Proposer] that writes at a node in any role.
 type Forwarder struct {
 	Node *engine.Raft

@@ -26,8 +26,7 @@
 //	    millrace.forwarded       |------------------------------------------------|          on the leader, with the stages above
 //
 // All calls that propose are traced like this, also those of sessions, where each attempt has its
-// own span. For [engine.Raft.ProposeAsync], which has no context, call
-// [engine.Raft.ProposeAsyncContext]. The parts of a restored state are left out, since there may be
+// own span. The parts of a restored state are left out, since there may be
 // thousands.
 //
 // A span may end after its parent: wal_sync or network if the quorum did not need that disk, and

@@ -141,9 +141,9 @@ func TestEachWayToPropose(t *testing.T) {
 			results, err := node.ProposeBatch(ctx, [][]byte{x, x, x})
 			return results[0], err
 		},
-		"ProposeAsyncContext": func(ctx context.Context) (result engine.Result, err error) {
+		"SubmitAsync": func(ctx context.Context) (result engine.Result, err error) {
 			done := make(chan error, 1)
-			if err := node.ProposeAsyncContext(ctx, x, func(r engine.Result, err error) { result = r; done <- err }); err != nil {
+			if err := node.SubmitAsync(ctx, engine.Proposal{Data: x}, func(r engine.Result, err error) { result = r; done <- err }); err != nil {
 				return result, err
 			}
 			return result, <-done

@@ -22,7 +22,7 @@ func (a *answers) take(_ engine.Result, err error) {
 func (s *stage) send(r *engine.Raft, n int, data []byte) *answers {
 	a := &answers{}
 	for range n {
-		s.must(r.ProposeAsync(data, a.take))
+		s.must(r.SubmitAsync(context.Background(), engine.Proposal{Data: data}, a.take))
 	}
 	return a
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // leaveWithBacklog: a leader accepts rows that its own state machine needs 3 s for, and then gives
-// up its leadership. The cluster must get all of them, since ProposeAsync can't forward refused
+// up its leadership. The cluster must get all of them, since the caller doesn't forward refused
 // rows.
 func leaveWithBacklog(s *stage, leave func(leader *engine.Raft) error) {
 	leader := s.start(3)
@@ -71,7 +71,7 @@ func transferFromSlowLeader(s *stage) {
 	s.mistakes("lost rows", rows-s.machines[2].rows.Load())
 }
 
-// transferBesideBulk: half a minute of rows from ProposeAsync waits, and the caller of a transfer
+// transferBesideBulk: half a minute of rows from SubmitAsync waits, and the caller of a transfer
 // has 10 s. The leadership moves, and the next leader serves writes.
 func transferBesideBulk(s *stage) {
 	leader := s.start(3)

@@ -34,7 +34,9 @@ func orderOfCalls(s *stage) {
 		return result
 	}
 	first := overtakes("Propose", func() (engine.Result, error) { return leader.Propose(ctx, cheap) })
-	overtakes("ProposeIf", func() (engine.Result, error) { return leader.ProposeIf(ctx, first.LogID.Leader, cheap) })
+	overtakes("IfLeader", func() (engine.Result, error) {
+		return leader.Submit(ctx, engine.Proposal{Data: cheap, IfLeader: first.LogID.Leader})
+	})
 	overtakes("Session.Do", func() (engine.Result, error) { return session.Do(ctx, cheap) })
 	overtakes("ProposeBatch", func() (engine.Result, error) {
 		results, err := leader.ProposeBatch(ctx, [][]byte{cheap, cheap})
@@ -56,7 +58,7 @@ func nodeFails(s *stage) {
 	leader, large := s.start(1), sized(row, 64*kib)
 	var a answers
 	var accepted int64
-	for leader.ProposeAsync(large, a.take) == nil {
+	for leader.SubmitAsync(context.Background(), engine.Proposal{Data: large}, a.take) == nil {
 		accepted++
 	}
 	const callers = 20
@@ -97,7 +99,7 @@ func smallBesideUploads(s *stage) {
 	uploads := site.Repeat(100, pause, 8*time.Second, site.Submit(leader, engine.Proposal{Data: sized(row, 256*kib)}))
 	time.Sleep(3 * time.Second)
 	small := site.Arrive(10, 5*time.Second, func(context.Context) error {
-		return leader.ProposeAsync(cheap, func(engine.Result, error) {})
+		return leader.SubmitAsync(context.Background(), engine.Proposal{Data: cheap}, func(engine.Result, error) {})
 	}).Wait()
 	s.failures("refused small writes", small, 10)
 	s.failed("failed uploads", uploads.Wait())

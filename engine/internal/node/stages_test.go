@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -28,7 +29,7 @@ func TestStageOfTheNetwork(t *testing.T) {
 	var s Stages
 	now := clock.New(nil)
 	submit := func(first codec.Index) codec.FrameMeta {
-		if err := in.ProposeAsync(nil, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &pipeline.Proposal{Data: nil}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		meta := codec.FrameMeta{Leader: leader, Kind: codec.EntryNormal, First: first, Count: 1, Size: codec.FrameHeaderSize, HeaderOnly: true}

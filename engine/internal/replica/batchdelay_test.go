@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 func propose(t *testing.T, m *member, proposals ...string) {
 	t.Helper()
 	for _, data := range proposals {
-		if err := m.proposed.ProposeAsync([]byte(data), func(_ contract.Result, err error) {
+		if err := m.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: []byte(data)}, func(_ contract.Result, err error) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -266,7 +267,7 @@ func TestBarrierAfterDelayedProposals(t *testing.T) {
 	g, leader := d.g, d.member
 	propose(t, leader, "a", "b", "c", "d", "e", "f", "g")
 	last, barrier := &answers{}, &answers{}
-	if err := leader.proposed.ProposeAsync([]byte("h"), last.Answer); err != nil {
+	if err := leader.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: []byte("h")}, last.Answer); err != nil {
 		t.Fatal(err)
 	}
 	leader.round()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -15,7 +16,7 @@ func TestCompressedProposalCountsOnce(t *testing.T) {
 	g, leader, _ := led(t, 3)
 	leader.cfg.Compression = codec.CompressionS2
 	a := &answers{}
-	if err := leader.proposed.ProposeAsync(make([]byte, 4096), a.Answer); err != nil {
+	if err := leader.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: make([]byte, 4096)}, a.Answer); err != nil {
 		t.Fatal(err)
 	}
 	leader.round()
@@ -56,7 +57,7 @@ func compressingLeader(t *testing.T, size, unappliedBytesMax int) (g *group, lea
 func proposeBurst(t *testing.T, leader *member, writes int) *answers {
 	a := &answers{}
 	for range writes {
-		if err := leader.proposed.ProposeAsync(make([]byte, burstSize), a.Answer); err != nil {
+		if err := leader.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: make([]byte, burstSize)}, a.Answer); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,7 +24,7 @@ func TestWrite(t *testing.T) {
 	var committed []codec.LogID
 	a := &answers{}
 	p := pipeline.Proposal{Data: []byte("x"), Kind: codec.EntryNormal, Committed: func(id codec.LogID) { committed = append(committed, id) }}
-	if err := leader.proposed.SubmitAsync(&p, a.Answer); err != nil {
+	if err := leader.proposed.SubmitAsync(context.Background(), &p, a.Answer); err != nil {
 		t.Fatal(err)
 	}
 	g.until("the put to be applied everywhere", func() bool { return len(follower.applied) == 1 && len(a.errs) == 1 })
@@ -42,7 +43,7 @@ func TestLostLeadershipLeavesNothing(t *testing.T) {
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
 	a := &answers{}
 	p := pipeline.Proposal{Data: []byte("x"), Kind: codec.EntryNormal, Committed: func(id codec.LogID) { t.Errorf("%v is said to be committed", id) }}
-	if err := leader.proposed.SubmitAsync(&p, a.Answer); err != nil {
+	if err := leader.proposed.SubmitAsync(context.Background(), &p, a.Answer); err != nil {
 		t.Fatal(err)
 	}
 	g.until("an answer", func() bool { return len(a.errs) == 1 })

@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"context"
 	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // TestWithdrawBehindAWholeBatch: a batch that is queued whole has one number. The next numbers
@@ -25,7 +27,7 @@ func TestWithdrawBehindAWholeBatch(t *testing.T) {
 	receive(codec.MessageForwardBatch, 7, codec.AppendForwardBatch(nil, codec.ForwardBatch{Kind: codec.EntryNormal}, entries))
 	g.pass(timeout / 10)
 	for range 100 {
-		if err := leader.proposed.ProposeAsync(make([]byte, 64<<10), func(contract.Result, error) {}); err != nil {
+		if err := leader.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: make([]byte, 64<<10)}, func(contract.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,11 +1,13 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // Each test here shows one wait of docs/flow-control.md, or one estimate of
@@ -22,7 +24,7 @@ func TestWritesWaitForATransfer(t *testing.T) {
 	}
 
 	write := &answers{}
-	if err := leader.proposed.ProposeAsync([]byte("x"), write.Answer); err != nil {
+	if err := leader.proposed.SubmitAsync(context.Background(), &pipeline.Proposal{Data: []byte("x")}, write.Answer); err != nil {
 		t.Fatal(err)
 	}
 	leader.round()

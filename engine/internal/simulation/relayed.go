@@ -37,13 +37,13 @@ func (w *workload) relay(n *node, number uint64, p *pipeline.Proposal, answer fu
 	w.s.net.answerAgain(n)
 	lot := mix(w.s.seed, number)
 	if lot%3 == 0 {
-		return n.intake.SubmitAsync(p, answer)
+		return n.intake.SubmitAsync(context.Background(), p, answer)
 	}
 	waitTimeout := w.s.shape.timeout * time.Duration(1+lot>>8%16) / 4
 	ctx := &simulatedContext{
 		Context: context.Background(), n: n, end: n.localTime().Add(waitTimeout), hangsUp: lot%3 == 1, done: make(chan struct{}),
 	}
-	return n.intake.SubmitAsyncContext(ctx, p, answer)
+	return n.intake.SubmitAsync(ctx, p, answer)
 }
 
 // simulatedContext ends by a node's clock, with a deadline or a cancellation. It tells only those

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
@@ -59,7 +60,7 @@ func (x *restoration) inRound(fn func()) {
 func (x *restoration) leave() { x.inRound(func() { x.n.snaps.EndRestore(x.token) }) }
 
 func (x *restoration) propose(data []byte) {
-	err := x.n.intake.SubmitAsync(&pipeline.Proposal{Data: data, Kind: codec.EntryRestore, IfLeader: x.under}, x.answered)
+	err := x.n.intake.SubmitAsync(context.Background(), &pipeline.Proposal{Data: data, Kind: codec.EntryRestore, IfLeader: x.under}, x.answered)
 	if err != nil {
 		x.leave()
 		return
@@ -90,7 +91,7 @@ func (x *restoration) end() {
 	s := x.a.s
 	x.a.restores[x.hash] = true
 	p := &pipeline.Proposal{Data: x.parts.End(), Kind: codec.EntryRestore, IfLeader: x.under}
-	err := x.n.intake.SubmitAsync(p, func(r contract.Result, err error) {
+	err := x.n.intake.SubmitAsync(context.Background(), p, func(r contract.Result, err error) {
 		if errors.Is(err, snapshots.ErrRestoreMismatch) {
 			s.violate("node %d refuses a complete state: %v", x.n.id, err)
 		}
@@ -103,6 +104,7 @@ func (x *restoration) end() {
 		}
 		x.leave()
 	})
+
 	if err != nil {
 		x.leave()
 		return

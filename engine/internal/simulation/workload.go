@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
@@ -229,7 +230,7 @@ func (w *workload) put(n *node, a attempt, p *pipeline.Proposal, done func(contr
 }
 
 func (w *workload) submitAsync(n *node, p *pipeline.Proposal, answer func(contract.Result, error)) error {
-	return n.intake.SubmitAsync(p, w.follow(n, p, false, answer))
+	return n.intake.SubmitAsync(context.Background(), p, w.follow(n, p, false, answer))
 }
 
 // submitUntil proposes like a blocking call whose context has a timeout.

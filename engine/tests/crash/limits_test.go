@@ -1,6 +1,7 @@
 package crash
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -60,7 +61,7 @@ func TestProposalAboveTheLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	fits, large := make([]byte, 1000), make([]byte, 1001)
-	async := node.ProposeAsync(large, func(engine.Result, error) { t.Error("called, though ProposeAsync returned an error") })
+	async := node.SubmitAsync(context.Background(), engine.Proposal{Data: large}, func(engine.Result, error) { t.Error("called, though SubmitAsync returned an error") })
 	_, one := node.Propose(t.Context(), large)
 	_, several := node.ProposeBatch(t.Context(), [][]byte{fits, large})
 	for _, err := range []error{async, one, several} {

@@ -218,7 +218,7 @@ func (l *load) windowedLoop(ctx context.Context, client uint64, r *rand.Rand) {
 		id := identity{client, serial}
 		l.record.asked(id)
 		buf = appendPut(buf[:0], id, r)
-		err = n.ProposeAsync(buf, func(result engine.Result, err error) {
+		err = n.SubmitAsync(context.Background(), engine.Proposal{Data: buf}, func(result engine.Result, err error) {
 			switch {
 			case err == nil:
 				l.answered(id, result)
@@ -229,6 +229,7 @@ func (l *load) windowedLoop(ctx context.Context, client uint64, r *rand.Rand) {
 			}
 			<-tokens
 		})
+
 		if err != nil {
 			l.record.refused(id)
 			<-tokens

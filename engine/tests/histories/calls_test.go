@@ -14,7 +14,7 @@ func TestLimitedCalls(t *testing.T) {
 	events := []string{"leader changed", "retry of an applied command"}
 	for _, name := range []string{
 		"Propose", "ProposeBatch", "Submit", "forwarded Submit", "Barrier", "SessionPool.Do", "Session.Do",
-		"Session.Propose", "Submit in a session", "ProposeOnce", "EnsureLinearizable", "ReadIndex", "LeaseRead", "ReadStale",
+		"Submit in a session", "ProposeOnce", "EnsureLinearizable", "ReadIndex", "LeaseRead", "ReadStale",
 	} {
 		events = append(events, name+" beyond CallsMax")
 	}

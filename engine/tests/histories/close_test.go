@@ -37,7 +37,7 @@ func TestRequestKeepsItsDeadlineWhileCloseWaitsForApply(t *testing.T) {
 		s := site.New(t, site.Spec{})
 		node := s.Start(1)[0]
 		s.Machine(1).Cost.Stall(time.Minute)
-		if err := node.ProposeAsync([]byte("slow"), func(engine.Result, error) {}); err != nil {
+		if err := node.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("slow")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		barrier := site.Burst(1, site.Call(func(ctx context.Context) error {

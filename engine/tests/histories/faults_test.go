@@ -229,9 +229,9 @@ func (c *cluster) lengthenLink(g *group, m *site.Machine) {
 // burden writes to a leader without waiting for the results.
 func (c *cluster) burden(g *group, leader *site.Machine, writes, size int) {
 	one := c.newClient(g)
-	one.action, one.member = "ProposeAsync", g.on(leader)
+	one.action, one.member = "SubmitAsync", g.on(leader)
 	for range writes {
-		one.writeAsync(one.newCall(engine.Proposal{}, one.newWrite(size, 0, nil)), one.member.ProposeAsync)
+		one.submitAsync(context.Background(), engine.Proposal{}, one.newWrite(size, 0, nil))
 		c.pause(rest / 20)
 	}
 }

@@ -47,7 +47,7 @@ func TestEndedSessionStaysEnded(t *testing.T) {
 		must(t, errOf(follower.Wait(ctx, engine.LeaderIs(leader.NodeID()))))
 		soon, cancel := context.WithTimeout(ctx, electionTimeout)
 		defer cancel()
-		if _, err := s.Propose(soon, []byte("late")); engine.FateOf(err) != engine.FateUnknown {
+		if _, err := follower.Submit(soon, engine.Proposal{Data: []byte("late"), Session: s}); engine.FateOf(err) != engine.FateUnknown {
 			t.Fatalf("the delayed command returned %v, want an unknown outcome", err)
 		}
 		resumed, err := engine.ResumeSession(leader, s.State())

@@ -68,7 +68,7 @@ var (
 	byPropose = way{name: "Propose", send: (*payment).propose}
 	bySubmit  = way{name: "Submit", send: (*payment).forward}
 	byPool    = way{name: "SessionPool.Do", send: (*payment).inPool}
-	bySession = way{name: "Session.Propose or Do", usesSession: true, send: (*payment).inOwnSession}
+	bySession = way{name: "Submit in a session, or Session.Do", usesSession: true, send: (*payment).inOwnSession}
 	byOnce    = way{name: "ProposeOnce", usesSession: true, send: (*payment).once}
 	withID    = way{name: "Submit with an ID", flags: hasID, send: (*payment).forward}
 
@@ -76,7 +76,7 @@ var (
 		byPropose, bySubmit, byPool, bySession, byOnce, withID,
 		{name: "pool of its own", send: (*payment).inOwnPool, fence: func(p *payment) error { return p.poolClosing }},
 		{name: "SubmitAsync", send: (*payment).forwardAsync, fence: (*payment).forwardLaterWrite},
-		{name: "ProposeAsync", send: (*payment).proposeAsync},
+		{name: "SubmitAsync on the leader", send: (*payment).submitAsync},
 		{name: "Submit with IfLeader", send: (*payment).ifLeader},
 		{name: "SessionPool.Do that keeps going", send: (*payment).keepGoing},
 		{name: "two calls with one serial", usesSession: true, send: (*payment).twoCalls},
@@ -136,9 +136,9 @@ func (p *payment) ifLeader() error {
 	return errOf(p.member.Submit(p.ctx, engine.Proposal{Data: p.data, Forward: true, IfLeader: p.leadership}))
 }
 
-func (p *payment) proposeAsync() error {
+func (p *payment) submitAsync() error {
 	answer := make(chan error, 1)
-	if err := p.member.ProposeAsync(padded(p.data), func(_ engine.Result, err error) { answer <- err }); err != nil {
+	if err := p.member.SubmitAsync(context.Background(), engine.Proposal{Data: padded(p.data)}, func(_ engine.Result, err error) { answer <- err }); err != nil {
 		return err
 	}
 	return <-answer
@@ -181,7 +181,10 @@ func (p *payment) inOwnSession() error {
 	if p.serial != 0 {
 		return errOf(s.Retry(p.ctx, p.serial, p.data))
 	}
-	return errOf(oneOf(p.random, s.Propose, s.Do)(p.ctx, p.data))
+	once := func(ctx context.Context, data []byte) (engine.Result, error) {
+		return p.member.Submit(ctx, engine.Proposal{Data: data, Session: s})
+	}
+	return errOf(oneOf(p.random, once, s.Do)(p.ctx, p.data))
 }
 
 // twoCalls retries a command while another call may still wait for it.

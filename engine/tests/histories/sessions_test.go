@@ -92,10 +92,6 @@ func (c *client) resume(state engine.SessionState) *engine.Session {
 
 func (c *client) command(w *write) *call { return c.newCall(engine.Proposal{Forward: true}, w) }
 
-func (c *client) sessionPropose(s *engine.Session) []*call {
-	return []*call{c.write(c.command(c.next()), s.Propose)}
-}
-
 func (c *client) sessionDo(s *engine.Session) []*call {
 	return []*call{c.write(c.command(c.next()), s.Do)}
 }

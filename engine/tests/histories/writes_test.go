@@ -17,9 +17,7 @@ var (
 var plainWrites = []action{
 	{"Propose", onLeader, func(c *client) { c.write(c.newCall(engine.Proposal{}, c.next()), c.member.Propose) }},
 	{"ProposeBatch", onLeader, (*client).proposeBatch},
-	{"ProposeIf", onLeader, (*client).proposeIf},
-	{"ProposeAsync", onLeader, (*client).proposeAsync},
-	{"ProposeAsyncContext", onLeader, (*client).proposeAsyncContext},
+	{"SubmitAsync that can't be canceled", onLeader, (*client).submitForGood},
 	{"Submit", onLeader, func(c *client) { c.submit(c.options(), c.next()) }},
 	{"SubmitAsync", onLeader, func(c *client) { c.submitMany(c.options) }},
 	forwardedSubmit,
@@ -30,7 +28,6 @@ var plainWrites = []action{
 var writeActions = append([]action{
 	poolWrite,
 	briefSession,
-	{"Session.Propose", anywhere, inSession((*client).sessionPropose)},
 	{"Session.Do", anywhere, inSession((*client).sessionDo)},
 	{"Submit in a session", anywhere, inSession((*client).sessionSubmit)},
 	{"SubmitAsync in a session", anywhere, inSession((*client).sessionSubmitAsync)},
@@ -151,24 +148,10 @@ func (c *client) proposeBatch() {
 	})
 }
 
-func (c *client) proposeIf() {
-	leader := c.condition()
-	c.write(c.newCall(engine.Proposal{IfLeader: leader}, c.next()), func(ctx context.Context, data []byte) (engine.Result, error) {
-		return c.member.ProposeIf(ctx, leader, data)
-	})
-}
-
-func (c *client) proposeAsync() {
+func (c *client) submitForGood() {
 	for range oneOf(c.random, 1, 1, 3, 20) {
-		c.writeAsync(c.newCall(engine.Proposal{}, c.next()), c.member.ProposeAsync)
+		c.submitAsync(context.Background(), engine.Proposal{}, c.next())
 	}
-}
-
-func (c *client) proposeAsyncContext() {
-	ctx, _ := c.context()
-	c.writeAsync(c.newCall(engine.Proposal{}, c.next()), func(data []byte, fn callback) error {
-		return c.member.ProposeAsyncContext(ctx, data, fn)
-	})
 }
 
 func (c *client) submit(p engine.Proposal, w *write) *call {

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"context"
 	"errors"
 	"io"
 	"strings"
@@ -64,7 +65,7 @@ func TestEveryHostCloseWaitsForItsGroups(t *testing.T) {
 			ended.Store(true)
 			return io.ErrNoProgress
 		}})
-		if err := groups[0].ProposeAsync(nil, func(engine.Result, error) {}); err != nil {
+		if err := groups[0].SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()

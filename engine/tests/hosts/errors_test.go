@@ -32,7 +32,7 @@ func testErrorsNameTheGroup(t *testing.T) {
 	}
 	leads := h.Rafts[leader.ID-1][3]
 	other := &engine.LeadershipError{}
-	if _, err := leads.ProposeIf(ctx, engine.LeaderID{Term: 99, Node: 1}, x); !errors.As(err, &other) || other.Group != 3 || !strings.Contains(err.Error(), " (group 3) does not lead under") {
+	if _, err := leads.Submit(ctx, engine.Proposal{Data: x, IfLeader: engine.LeaderID{Term: 99, Node: 1}}); !errors.As(err, &other) || other.Group != 3 || !strings.Contains(err.Error(), " (group 3) does not lead under") {
 		t.Errorf("under another leadership: %v", err)
 	}
 	quorum := &engine.QuorumError{}

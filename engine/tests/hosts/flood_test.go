@@ -52,7 +52,7 @@ func testOneFloodHoldsUpNobodyElse(t *testing.T) {
 	answers, proposed := make(chan error, 10_000), 0
 	flood := func() (full error) {
 		for full == nil {
-			if full = h.Rafts[at][flooded].ProposeAsync(make([]byte, size), func(_ engine.Result, err error) { answers <- err }); full == nil {
+			if full = h.Rafts[at][flooded].SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, size)}, func(_ engine.Result, err error) { answers <- err }); full == nil {
 				proposed++
 			}
 		}

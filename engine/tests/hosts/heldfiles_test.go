@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"context"
 	"errors"
 	"io"
 	"math/rand/v2"
@@ -121,7 +122,7 @@ func TestCloseWhileASegmentIsHeld(t *testing.T) {
 			held := func() bool { return time.Now().Before(released) }
 			disk.InjectIf(vfs.OpCreate, held, vfs.Fail, syscall.EBUSY)
 			disk.InjectIf(vfs.OpOpen, held, vfs.Fail, syscall.EBUSY)
-			if err := n.ProposeAsync(make([]byte, 128<<10), func(engine.Result, error) {}); err != nil {
+			if err := n.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 128<<10)}, func(engine.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()

@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -95,7 +96,7 @@ func TestHostClosesItsLogLast(t *testing.T) {
 		slow := func(engine.Entry) error { time.Sleep(time.Second); return nil }
 		host, groups := openSoleHost(t, log, &testbed.Blob{Applying: slow}, &testbed.Blob{Applying: slow})
 		for _, r := range groups {
-			if err := r.ProposeAsync(nil, func(_ engine.Result, err error) { answers <- err }); err != nil {
+			if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(_ engine.Result, err error) { answers <- err }); err != nil {
 				t.Fatal(err)
 			}
 		}

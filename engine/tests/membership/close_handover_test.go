@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -81,7 +82,7 @@ func TestCloseWhileTheNextLeaderIsAwaited(t *testing.T) {
 		c.Cables.Silent.Store(true)
 		c.Cables.Part([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID()))
 		fate := make(chan error, 1)
-		if err := leader.ProposeAsync([]byte("y"), func(_ engine.Result, err error) { fate <- err }); err != nil {
+		if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(_ engine.Result, err error) { fate <- err }); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()

@@ -37,7 +37,7 @@ func TestWhatTheNextLeaderCommitsIsAnswered(t *testing.T) {
 			logs[leader.NodeID()].Stall(true)
 			c.Cables.Part([]codec.NodeID{leader.NodeID()}, []codec.NodeID{third})
 			fate := make(chan error, 1)
-			if err := leader.ProposeAsync([]byte("y"), func(_ engine.Result, err error) { fate <- err }); err != nil {
+			if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(_ engine.Result, err error) { fate <- err }); err != nil {
 				t.Fatal(err)
 			}
 			testbed.Until(t, "the entry to be in the log", func() bool { return leader.Metrics().Entries == 2 })
@@ -82,7 +82,7 @@ func noNextLeader(t *testing.T, heal bool) {
 	c.Cables.Silent.Store(true) // a leader that is told gives the transfer up at once
 	c.Cables.Part([]codec.NodeID{leader.NodeID()}, rest)
 	fate := make(chan error, 1)
-	if err := leader.ProposeAsync([]byte("y"), func(_ engine.Result, err error) { fate <- err }); err != nil {
+	if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(_ engine.Result, err error) { fate <- err }); err != nil {
 		t.Fatal(err)
 	}
 	testbed.Until(t, "the entry to be in the log", func() bool { return leader.Metrics().Entries == 2 })
@@ -148,7 +148,7 @@ func testLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
 	leader := c.LeaderAmong([]codec.NodeID{hurt})
 	began := leader.Metrics().Last.Index
 	fate := make(chan error, 1)
-	if err := leader.ProposeAsync([]byte("y"), func(_ engine.Result, err error) { fate <- err }); err != nil {
+	if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(_ engine.Result, err error) { fate <- err }); err != nil {
 		t.Fatal(err)
 	}
 	barred := make(chan error, 1)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,7 +25,7 @@ func TestHungLeaderStepsAsideWhileOthersRead(t *testing.T) {
 		hang := make(chan struct{})
 		defer close(hang)
 		hangs[leader.NodeID()].Store(&hang)
-		if err := leader.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+		if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		for range 4000 { // 20 s

@@ -82,7 +82,7 @@ func TestProposalsWaitForTheNextLeader(t *testing.T) {
 		}
 		answers := make(chan error, 10)
 		for range 10 {
-			if err := leader.ProposeAsync([]byte("z"), func(_ engine.Result, err error) { answers <- err }); err != nil {
+			if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("z")}, func(_ engine.Result, err error) { answers <- err }); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -441,7 +441,7 @@ func TestLeaderWhoseStateMachineHangs(t *testing.T) {
 		hang := make(chan struct{})
 		defer close(hang)
 		hangs[leader.NodeID()].Store(&hang)
-		if err := leader.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+		if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		e := testbed.AwaitEvent(t, s, func(e engine.RoleChanged) bool { return e.Before == consensus.Leader })

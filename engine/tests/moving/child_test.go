@@ -203,7 +203,7 @@ func (l *load) client(node *engine.Raft, keys, window uint64) {
 		for range window {
 			n++
 			buf = putEntry(buf[:0], keys|n%16, strconv.AppendUint(value[:100], n, 10))
-			err := node.ProposeAsync(buf, answer)
+			err := node.SubmitAsync(context.Background(), engine.Proposal{Data: buf}, answer)
 			if errors.Is(err, engine.ErrBusy) {
 				_, err = node.Propose(l.ctx, buf)
 				answer(engine.Result{}, err)

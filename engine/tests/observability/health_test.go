@@ -122,7 +122,7 @@ func TestHealthOfAStateMachine(t *testing.T) {
 		if _, err := r.WaitLeader(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+		if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := r.Wait(t.Context(), engine.CommittedAtLeast(r.Metrics().Last.Index)); err != nil {

@@ -1,6 +1,7 @@
 package observability
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -67,7 +68,7 @@ func TestCloseSaysWhatItWaitsFor(t *testing.T) {
 		r := testbed.OpenAlone(t, sm, func(cfg *engine.Config) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 		})
-		if err := r.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+		if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		<-sm.began
@@ -99,7 +100,7 @@ func TestCloseOfALeaderThatIsCutOff(t *testing.T) {
 			leader := c.Leader().NodeID()
 			c.Cables.Part([]codec.NodeID{leader}, c.Others(leader))
 			for range unanswered {
-				if err := c.Nodes[leader].ProposeAsync([]byte("y"), func(engine.Result, error) {}); err != nil {
+				if err := c.Nodes[leader].SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(engine.Result, error) {}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -97,7 +97,7 @@ func TestMetricsOfAStateMachineThatIsBehind(t *testing.T) {
 	answered := make(chan error, 100)
 	proposed, data := 0, make([]byte, 1024)
 	propose := func() bool {
-		err := r.ProposeAsync(data, func(_ engine.Result, err error) { answered <- err })
+		err := r.SubmitAsync(context.Background(), engine.Proposal{Data: data}, func(_ engine.Result, err error) { answered <- err })
 		if err == nil {
 			proposed++
 		} else if !errors.Is(err, engine.ErrBusy) {
@@ -152,8 +152,8 @@ func TestRefusedProposalsAreCounted(t *testing.T) {
 		refused("a proposal at a follower", result, err)
 		results, err := follower.ProposeBatch(t.Context(), two)
 		refused("two proposals at a follower", results, err)
-		refused("a call that does not wait, at a follower", nil, follower.ProposeAsync(nil, func(engine.Result, error) {}))
-		result, err = leader.ProposeIf(t.Context(), codec.LeaderID{Term: 99, Node: 1}, nil)
+		refused("a call that does not wait, at a follower", nil, follower.SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(engine.Result, error) {}))
+		result, err = leader.Submit(t.Context(), engine.Proposal{Data: nil, IfLeader: codec.LeaderID{Term: 99, Node: 1}})
 		refused("a proposal under another leadership", result, err)
 		result, err = leader.Propose(t.Context(), make([]byte, 1001))
 		refused("a large proposal", result, err)

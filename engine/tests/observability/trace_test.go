@@ -85,7 +85,7 @@ func testTracedCalls(t *testing.T) {
 	traced := func(name string) context.Context { return context.WithValue(t.Context(), traceKey{}, name) }
 	async := func(ctx context.Context, r *engine.Raft) error {
 		done := make(chan error, 1)
-		if err := r.ProposeAsyncContext(ctx, x, func(_ engine.Result, err error) { done <- err }); err != nil {
+		if err := r.SubmitAsync(ctx, engine.Proposal{Data: x}, func(_ engine.Result, err error) { done <- err }); err != nil {
 			return err
 		}
 		return <-done
@@ -98,14 +98,14 @@ func testTracedCalls(t *testing.T) {
 	}{
 		{"Propose", "1 entries, 1 bytes: " + stages + "; true true", func(ctx context.Context) error { return testbed.Err(leader.Propose(ctx, x)) }},
 		{"ProposeBatch", "2 entries, 2 bytes: " + stages + "; true true", func(ctx context.Context) error { return testbed.Err(leader.ProposeBatch(ctx, [][]byte{x, x})) }},
-		{"ProposeAsync", "1 entries, 1 bytes: " + stages + "; true true", func(ctx context.Context) error { return async(ctx, leader) }},
+		{"SubmitAsync", "1 entries, 1 bytes: " + stages + "; true true", func(ctx context.Context) error { return async(ctx, leader) }},
 		{"session", "1 entries, 9 bytes: " + stages + "; true true", func(ctx context.Context) error { return testbed.Err(session.Do(ctx, x)) }},
 		{"forwarded", fmt.Sprintf("1 entries, 1 bytes: forward to %d; true true", leader.NodeID()), func(ctx context.Context) error {
 			return testbed.Err(follower.Submit(ctx, engine.Proposal{Data: x, Forward: true}))
 		}},
 		{"Propose refused", "1 entries, 1 bytes: ; false false", func(ctx context.Context) error { return testbed.Err(follower.Propose(ctx, x)) }},
 		{"ProposeBatch refused", "2 entries, 2 bytes: ; false false", func(ctx context.Context) error { return testbed.Err(follower.ProposeBatch(ctx, [][]byte{x, x})) }},
-		{"ProposeAsync refused", "1 entries, 1 bytes: ; false false", func(ctx context.Context) error { return async(ctx, follower) }},
+		{"SubmitAsync refused", "1 entries, 1 bytes: ; false false", func(ctx context.Context) error { return async(ctx, follower) }},
 	} {
 		refused := strings.HasSuffix(call.name, " refused")
 		for _, ctx := range []context.Context{traced(call.name), t.Context()} {
@@ -126,7 +126,7 @@ func testTracedCalls(t *testing.T) {
 	if err := async(ended, leader); !errors.Is(err, context.Canceled) || len(one.take()) > 0 {
 		t.Errorf("with an ended context: %v", err)
 	}
-	if err := leader.ProposeAsyncContext(t.Context(), x, nil); !errors.As(err, new(*engine.ArgumentError)) {
+	if err := leader.SubmitAsync(t.Context(), engine.Proposal{Data: x}, nil); !errors.As(err, new(*engine.ArgumentError)) {
 		t.Errorf("without a function: %v", err)
 	}
 	if _, err := leader.Restore(traced("restore"), bytes.NewReader(testbed.ForeignState(t, "new"))); err != nil || len(one.take()) > 0 {
@@ -157,9 +157,9 @@ func testTracingChangesNoAnswer(t *testing.T) {
 				"Submit": func(ctx context.Context, data []byte) error {
 					return testbed.Err(node.Submit(ctx, engine.Proposal{Data: data}))
 				},
-				"ProposeAsyncContext": func(ctx context.Context, data []byte) error {
+				"SubmitAsync": func(ctx context.Context, data []byte) error {
 					done := make(chan error, 1)
-					if err := node.ProposeAsyncContext(ctx, data, func(_ engine.Result, err error) { done <- err }); err != nil {
+					if err := node.SubmitAsync(ctx, engine.Proposal{Data: data}, func(_ engine.Result, err error) { done <- err }); err != nil {
 						return err
 					}
 					return <-done

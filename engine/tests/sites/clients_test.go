@@ -102,7 +102,7 @@ func (c scenario) writeAt(t *testing.T, r *engine.Raft) writeFunc {
 			t.Fatal(err)
 		}
 		return func(ctx context.Context, data []byte) error {
-			return giveUpIfOpen(session, testbed.Err(session.Propose(ctx, data)))
+			return giveUpIfOpen(session, testbed.Err(r.Submit(ctx, engine.Proposal{Data: data, Session: session})))
 		}
 	}
 	return func(ctx context.Context, data []byte) error {

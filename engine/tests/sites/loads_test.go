@@ -110,7 +110,7 @@ func inSession(x trial) (site.Call, time.Duration) {
 		x.t.Fatal(err)
 	}
 	return func(ctx context.Context) error {
-		_, err := session.Propose(ctx, make([]byte, 128))
+		_, err := x.Start(3)[0].Submit(ctx, engine.Proposal{Data: make([]byte, 128), Session: session})
 		return err
 	}, x.spec.Latency()
 }

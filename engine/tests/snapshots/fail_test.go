@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -110,7 +111,7 @@ func testStateMachineThatFailsWhileSnapshotsMove(t *testing.T) {
 	machines[leader].Register.Mu.Lock()
 	machines[leader].Fail = errors.New("broken")
 	machines[leader].Register.Mu.Unlock()
-	if err := c.Nodes[leader].ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+	if err := c.Nodes[leader].SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	<-c.Nodes[leader].Done()

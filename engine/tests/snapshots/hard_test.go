@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -283,7 +284,7 @@ func testProposalsCoveredByASnapshot(t *testing.T) {
 	const waiting = 50
 	answers := make(chan error, waiting)
 	for n := range waiting {
-		if err := old.ProposeAsync(fmt.Append(nil, "lost", n), func(_ engine.Result, err error) { answers <- err }); err != nil {
+		if err := old.SubmitAsync(context.Background(), engine.Proposal{Data: fmt.Append(nil, "lost", n)}, func(_ engine.Result, err error) { answers <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}

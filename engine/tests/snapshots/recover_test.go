@@ -164,7 +164,7 @@ func testRecoverTakesWhatWasNotCommitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := session.Propose(t.Context(), []byte("in a session")); err != nil {
+	if _, err := leader.Submit(t.Context(), engine.Proposal{Data: []byte("in a session"), Session: session}); err != nil {
 		t.Fatal(err)
 	}
 	state := session.State()
@@ -210,7 +210,7 @@ func testRecoverTakesWhatWasNotCommitted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := again.Propose(t.Context(), []byte("the session goes on")); err != nil {
+	if _, err := r.Nodes[1].Submit(t.Context(), engine.Proposal{Data: []byte("the session goes on"), Session: again}); err != nil {
 		t.Error(err)
 	}
 }

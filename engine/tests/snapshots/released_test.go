@@ -288,7 +288,7 @@ func openFiles(t *testing.T, dir string) {
 		if answer, err := session.Retry(n.ctx, c.Session.Open[0], []byte(c.Command)); err != nil || string(answer.Data) != c.Answer {
 			t.Errorf("a command that took effect is answered %q, %v when it is tried again, want %q", answer.Data, err, c.Answer)
 		}
-		n.must(errOf(session.Propose(n.ctx, []byte("one more command"))))
+		n.must(errOf(leader.Submit(n.ctx, engine.Proposal{Data: []byte("one more command"), Session: session})))
 	}
 	n.must(errOf(leader.Propose(n.ctx, []byte("one more line"))))
 	n.applied()

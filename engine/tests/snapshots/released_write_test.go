@@ -105,7 +105,7 @@ func (w *writer) write(part string, leaders ...codec.NodeID) {
 func (w *writer) command(text string) {
 	s, err := w.leader().OpenSession(w.ctx)
 	w.must(err)
-	w.must(errOf(s.Propose(w.ctx, []byte("a command that was answered"))))
+	w.must(errOf(w.leader().Submit(w.ctx, engine.Proposal{Data: []byte("a command that was answered"), Session: s})))
 	serial, err := s.Reserve()
 	w.must(err)
 	state := s.State()

@@ -21,7 +21,7 @@ type usedSerial struct {
 func useSerial(t *testing.T, r *engine.Raft) usedSerial {
 	t.Helper()
 	s := testbed.OpenSession(t, r)
-	result, err := s.Propose(t.Context(), []byte("first"))
+	result, err := r.Submit(t.Context(), engine.Proposal{Data: []byte("first"), Session: s})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func TestSnapshotCopiesNoSessions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := s.Propose(t.Context(), []byte("x")); err != nil {
+		if _, err := r.Submit(t.Context(), engine.Proposal{Data: []byte("x"), Session: s}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -43,11 +43,10 @@ var writeCalls = []writeCall{
 		_, err := r.ProposeBatch(ctx, [][]byte{p.Data})
 		return err
 	}},
-	{name: "ProposeAsync", do: func(_ context.Context, r *engine.Raft, p engine.Proposal) error {
-		return outcomeOf(func(fn func(engine.Result, error)) error { return r.ProposeAsync(p.Data, fn) })
-	}},
-	{name: "ProposeAsyncContext", traced: true, do: func(ctx context.Context, r *engine.Raft, p engine.Proposal) error {
-		return outcomeOf(func(fn func(engine.Result, error)) error { return r.ProposeAsyncContext(ctx, p.Data, fn) })
+	{name: "SubmitAsync without cancellation", traced: true, do: func(ctx context.Context, r *engine.Raft, p engine.Proposal) error {
+		return outcomeOf(func(fn func(engine.Result, error)) error {
+			return r.SubmitAsync(context.WithoutCancel(ctx), engine.Proposal{Data: p.Data}, fn)
+		})
 	}},
 	{name: "Submit", options: true, leaves: true, traced: true, do: func(ctx context.Context, r *engine.Raft, p engine.Proposal) error {
 		_, err := r.Submit(ctx, p)
@@ -112,7 +111,7 @@ func (c *slowCluster) observer(_ string, id engine.NodeID) engine.Observer {
 // fill gives the leader three seconds of work.
 func (c *slowCluster) fill() {
 	for range 600 {
-		if err := c.leader.ProposeAsync(make([]byte, 4000), func(engine.Result, error) {}); err != nil {
+		if err := c.leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 4000)}, func(engine.Result, error) {}); err != nil {
 			c.t.Fatal(err)
 		}
 	}

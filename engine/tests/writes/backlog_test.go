@@ -57,8 +57,10 @@ func TestEveryCallFollowsEarlierAsynchronousWrites(t *testing.T) {
 		leader, ctx := c.Leader(), t.Context()
 		session, written := testbed.OpenSession(t, leader), 0
 		for name, call := range map[string]func() (engine.Result, error){
-			"Propose":    func() (engine.Result, error) { return leader.Propose(ctx, nil) },
-			"ProposeIf":  func() (engine.Result, error) { return leader.ProposeIf(ctx, leader.Metrics().Vote.Leader, nil) },
+			"Propose": func() (engine.Result, error) { return leader.Propose(ctx, nil) },
+			"IfLeader": func() (engine.Result, error) {
+				return leader.Submit(ctx, engine.Proposal{Data: nil, IfLeader: leader.Metrics().Vote.Leader})
+			},
 			"Session.Do": func() (engine.Result, error) { return session.Do(ctx, nil) },
 			"ProposeBatch": func() (engine.Result, error) {
 				results, err := leader.ProposeBatch(ctx, [][]byte{nil})
@@ -181,10 +183,11 @@ func TestCallbacksThatEndTheirGoroutine(t *testing.T) {
 		var answers sync.WaitGroup
 		for range backlogEntries {
 			answers.Add(1)
-			err := leader.ProposeAsync(make([]byte, 1000), func(engine.Result, error) {
+			err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 1000)}, func(engine.Result, error) {
 				answers.Done()
 				runtime.Goexit()
 			})
+
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -54,7 +54,7 @@ func TestRejectedCallKeepsNoPermit(t *testing.T) {
 		}
 		for name, call := range map[string]func() error{
 			"Do in a closed session":      calls["Session.Do"],
-			"Propose in a closed session": calls["Session.Propose"],
+			"Propose in a closed session": calls["Submit in a session"],
 
 			"closed pool":     func() error { return testbed.Err(pool.Do(ctx, nil)) },
 			"unknown session": func() error { return testbed.Err(r.ProposeOnce(ctx, session.ID(), 1, nil)) },
@@ -77,7 +77,7 @@ func TestCallsMaxRefusesOnlyTheFirstAttemptAtASerial(t *testing.T) {
 			return errors.Is(testbed.Err(s.Retry(t.Context(), serial, nil)), engine.ErrBusy)
 		}
 		done := make(chan error)
-		go func() { done <- testbed.Err(s.Propose(t.Context(), nil)) }()
+		go func() { done <- testbed.Err(r.Submit(t.Context(), engine.Proposal{Data: nil, Session: s})) }()
 		if synctest.Wait(); isRefused(1) {
 			t.Error("a command in flight was refused")
 		}
@@ -109,7 +109,7 @@ func TestLeaseReadCountsOnlyIfItWaitsAndThenOnce(t *testing.T) {
 
 		// The read waits for Apply, and then loses its lease.
 		costs[leader.NodeID()].Pause(time.Second)
-		if err := leader.ProposeAsync([]byte("x"), func(engine.Result, error) {}); err != nil {
+		if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(engine.Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		<-time.After(100 * time.Millisecond)

@@ -72,19 +72,19 @@ func callsWithContext(t *testing.T, r *engine.Raft, ctx func() context.Context) 
 	}
 	pool, batch := engine.NewSessionPool(r), [][]byte{data, data}
 	return map[string]func() error{
-		"Propose":            func() error { return testbed.Err(r.Propose(ctx(), data)) },
-		"ProposeBatch":       func() error { return testbed.Err(r.ProposeBatch(ctx(), batch)) },
-		"Submit":             func() error { return testbed.Err(r.Submit(ctx(), engine.Proposal{Data: data, Forward: true})) },
-		"Barrier":            func() error { return testbed.Err(r.Barrier(ctx())) },
-		"OpenSession":        func() error { return testbed.Err(r.OpenSession(ctx())) },
-		"Session.Propose":    func() error { return testbed.Err(s.Propose(ctx(), data)) },
-		"Session.Do":         func() error { return testbed.Err(s.Do(ctx(), data)) },
-		"SessionPool.Do":     func() error { return testbed.Err(pool.Do(ctx(), data)) },
-		"ProposeOnce":        func() error { return testbed.Err(r.ProposeOnce(ctx(), remote.ID(), 1, data)) },
-		"ReadIndex":          func() error { return testbed.Err(r.ReadIndex(ctx())) },
-		"EnsureLinearizable": func() error { return testbed.Err(r.EnsureLinearizable(ctx())) },
-		"ReadStale":          func() error { return testbed.Err(r.ReadStale(ctx(), 0)) },
-		"LeaseRead":          func() error { return r.LeaseRead(ctx(), func() error { return nil }) },
+		"Propose":             func() error { return testbed.Err(r.Propose(ctx(), data)) },
+		"ProposeBatch":        func() error { return testbed.Err(r.ProposeBatch(ctx(), batch)) },
+		"Submit":              func() error { return testbed.Err(r.Submit(ctx(), engine.Proposal{Data: data, Forward: true})) },
+		"Barrier":             func() error { return testbed.Err(r.Barrier(ctx())) },
+		"OpenSession":         func() error { return testbed.Err(r.OpenSession(ctx())) },
+		"Submit in a session": func() error { return testbed.Err(r.Submit(ctx(), engine.Proposal{Data: data, Session: s})) },
+		"Session.Do":          func() error { return testbed.Err(s.Do(ctx(), data)) },
+		"SessionPool.Do":      func() error { return testbed.Err(pool.Do(ctx(), data)) },
+		"ProposeOnce":         func() error { return testbed.Err(r.ProposeOnce(ctx(), remote.ID(), 1, data)) },
+		"ReadIndex":           func() error { return testbed.Err(r.ReadIndex(ctx())) },
+		"EnsureLinearizable":  func() error { return testbed.Err(r.EnsureLinearizable(ctx())) },
+		"ReadStale":           func() error { return testbed.Err(r.ReadStale(ctx(), 0)) },
+		"LeaseRead":           func() error { return r.LeaseRead(ctx(), func() error { return nil }) },
 	}, s
 }
 
@@ -141,7 +141,7 @@ func TestCallsMaxSparesRetriesAndAdministration(t *testing.T) {
 		ctx := t.Context()
 		short, cancel := context.WithTimeout(ctx, poolRoundTrip)
 		defer cancel()
-		open, isOpen := errors.AsType[*engine.OpenCommandError](testbed.Err(session.Propose(short, []byte("x"))))
+		open, isOpen := errors.AsType[*engine.OpenCommandError](testbed.Err(node.Submit(short, engine.Proposal{Data: []byte("x"), Session: session})))
 		if !isOpen {
 			t.Fatal("the command is not open")
 		}

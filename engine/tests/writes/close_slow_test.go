@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -31,7 +32,7 @@ func testCloseLeavesToTheNextStartWhatIsNotApplied(t *testing.T, m mode) {
 	})
 	answers := make(chan error, 10_000)
 	for range cap(answers) {
-		if err := r.ProposeAsync([]byte("x"), func(_ engine.Result, err error) { answers <- err }); err != nil {
+		if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(_ engine.Result, err error) { answers <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}

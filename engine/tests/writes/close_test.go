@@ -90,7 +90,7 @@ func TestStateMachineMayAskForMetricsWhileItsNodeCloses(t *testing.T) {
 	sm := &curious{node: make(chan *engine.Raft, 1), started: make(chan struct{}), ask: make(chan struct{})}
 	r := testbed.OpenAlone(t, sm, func(*engine.Config) {})
 	sm.node <- r
-	if err := r.ProposeAsync(nil, func(engine.Result, error) {}); err != nil {
+	if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(engine.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	testbed.Within(t, "Apply", sm.started)

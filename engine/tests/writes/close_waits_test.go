@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -40,7 +41,7 @@ func TestEveryCloseReturnsTheErrorOfTheLog(t *testing.T) {
 // long after CloseTimeout.
 func TestCloseWaitsForTheProgram(t *testing.T) {
 	t.Parallel()
-	for _, slow := range []string{"Apply", "ProposeAsync", "OnLeaderChange"} {
+	for _, slow := range []string{"Apply", "SubmitAsync", "OnLeaderChange"} {
 		testbed.Watched(t, func(t *testing.T) {
 			var running atomic.Bool
 			run := func(name string) {
@@ -55,7 +56,7 @@ func TestCloseWaitsForTheProgram(t *testing.T) {
 			if _, err := r.OnLeaderChange(func(engine.Node, engine.Vote) { run("OnLeaderChange") }); err != nil {
 				t.Fatal(err)
 			}
-			if err := r.ProposeAsync(nil, func(engine.Result, error) { run("ProposeAsync") }); err != nil {
+			if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(engine.Result, error) { run("SubmitAsync") }); err != nil {
 				t.Fatal(err)
 			}
 			testbed.Until(t, slow, running.Load)

@@ -34,7 +34,7 @@ type waiting struct {
 // silentEnds are the calls for which the end of their context is no error.
 var silentEnds = map[string]string{"Watch": "an iterator ends", "EventStream.All": "an iterator ends",
 	"GroupEvents.All": "an iterator ends", "GroupEvents.Next": "ends like EventStream.Next",
-	"Raft.ProposeAsyncContext": "does not begin", "Host.SpreadLeaders": "ends like TransferLeadership", "Host.Remove": "does not begin",
+	"Host.SpreadLeaders": "ends like TransferLeadership", "Host.Remove": "does not begin",
 	"Raft.SubmitAsync": "tells its callback; see TestSubmitAsyncLeavesWithItsContext", "Host.Alive": "ends like Raft.Alive", "Host.Ready": "ends like Raft.Ready",
 	"StoppedNode.Replay": "waits for nothing", "Raft.Dissolve": "ends like ChangeMembership"}
 
@@ -115,10 +115,8 @@ func cutOffCalls(leader *engine.Raft, s *engine.Session, serial uint64, lead eng
 		{"Raft.TrustClock", func(ctx context.Context) error { return testbed.Err(leader.TrustClock(ctx)) }, "waiting for the time to be committed"},
 		{"Raft.Propose", func(ctx context.Context) error { return testbed.Err(leader.Propose(ctx, x)) }, commit},
 		{"Raft.ProposeBatch", func(ctx context.Context) error { return testbed.Err(leader.ProposeBatch(ctx, [][]byte{x, x})) }, commit},
-		{"Raft.ProposeIf", func(ctx context.Context) error { return testbed.Err(leader.ProposeIf(ctx, lead, x)) }, commit},
 		{"Raft.Submit", func(ctx context.Context) error { return testbed.Err(leader.Submit(ctx, engine.Proposal{Data: x})) }, commit},
 		{"Raft.OpenSession", func(ctx context.Context) error { return testbed.Err(leader.OpenSession(ctx)) }, commit},
-		{"Session.Propose", func(ctx context.Context) error { return testbed.Err(s.Propose(ctx, x)) }, commit},
 		{"Session.Retry", func(ctx context.Context) error { return testbed.Err(s.Retry(ctx, serial, x)) }, commit},
 		{"Session.Do", func(ctx context.Context) error { return testbed.Err(s.Do(ctx, x)) }, commit},
 		{"Session.Close", s.Close, commit},

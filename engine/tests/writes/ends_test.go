@@ -71,7 +71,7 @@ func testWhatANodeThatFailsHadNotTaken(t *testing.T) {
 	synctest.Wait() // the purge waits for the disk
 	answered, lost := make(chan error, 1), errors.New("the disk is lost")
 	if err := r.Inspect(t.Context(), func(*engine.View) { // the node takes proposals after this
-		if err := r.ProposeAsync([]byte("late"), func(_ engine.Result, err error) { answered <- err }); err != nil {
+		if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("late")}, func(_ engine.Result, err error) { answered <- err }); err != nil {
 			t.Error(err)
 		}
 		log.Report(0, lost)

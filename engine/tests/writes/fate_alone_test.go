@@ -90,10 +90,10 @@ func testFatesWhileBusy(t *testing.T) {
 
 	answered := make(chan error, 1)
 	if err := r.Inspect(ctx, func(*engine.View) { // it takes nothing meanwhile
-		if err := r.ProposeAsync(make([]byte, 800), func(_ engine.Result, err error) { answered <- err }); err != nil {
+		if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 800)}, func(_ engine.Result, err error) { answered <- err }); err != nil {
 			t.Error(err)
 		}
-		err := r.ProposeAsync(make([]byte, 801), func(engine.Result, error) { t.Error("a refused proposal is answered") })
+		err := r.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 801)}, func(engine.Result, error) { t.Error("a refused proposal is answered") })
 		must(t, err, "BusyError", engine.FateNotDone)
 		must(t, err, "ErrBusy", engine.FateNotDone)
 	}); err != nil {

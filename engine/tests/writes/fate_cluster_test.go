@@ -104,12 +104,14 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 	add("NotLeaderError", func() error { return testbed.Err(follower.Restore(ctx, bytes.NewReader(x))) })
 	add("NotLeaderError", func() error { return follower.TransferLeadership(ctx, 0) })
 	add("NotLeaderError", change(ctx, follower, engine.SetNode(self)))
-	add("LeadershipError", func() error { return testbed.Err(leader.ProposeIf(ctx, codec.LeaderID{Term: 99, Node: 1}, x)) })
+	add("LeadershipError", func() error {
+		return testbed.Err(leader.Submit(ctx, engine.Proposal{Data: x, IfLeader: codec.LeaderID{Term: 99, Node: 1}}))
+	})
 	add("ErrTooLarge", func() error { return testbed.Err(leader.Propose(ctx, make([]byte, 1001))) })
 	add("ErrTooLarge", func() error {
 		return testbed.Err(follower.Submit(ctx, engine.Proposal{Data: make([]byte, 1001), Forward: true}))
 	})
-	add("ArgumentError", func() error { return leader.ProposeAsync(x, nil) })
+	add("ArgumentError", func() error { return leader.SubmitAsync(context.Background(), engine.Proposal{Data: x}, nil) })
 	add("context.Canceled", func() error { return testbed.Err(leader.Propose(ended, x)) })
 	add("context.Canceled", func() error { return testbed.Err(follower.Submit(ended, engine.Proposal{Data: x, Forward: true})) })
 	add("context.Canceled", func() error { return leader.TransferLeadership(ended, 0) })

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -57,7 +58,7 @@ func succeeded(_ int, err error) bool { return err == nil }
 func (c crowdAtFollower) stallLeader(d time.Duration) {
 	c.costs[c.leader.NodeID()].Pause(d + time.Second)
 	for range 4 {
-		if err := c.leader.ProposeAsync(make([]byte, leaderBytesMax), func(engine.Result, error) {}); err != nil {
+		if err := c.leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, leaderBytesMax)}, func(engine.Result, error) {}); err != nil {
 			c.t.Fatal(err)
 		}
 	}

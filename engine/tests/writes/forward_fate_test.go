@@ -137,7 +137,7 @@ func testDeposedLeaderRefusesWhatWaitsForItsDisk(t *testing.T) {
 	answers := make(chan error, proposals)
 	propose := func(n int) {
 		for range n {
-			if err := leader.ProposeAsync(make([]byte, 64<<10), func(_ engine.Result, err error) { answers <- err }); err != nil {
+			if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 64<<10)}, func(_ engine.Result, err error) { answers <- err }); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -57,7 +58,7 @@ func testOnDiskWaitsForItsOwnLog(t *testing.T) {
 	leader := c.Leader()
 	logs[leader.NodeID()].Stall(true)
 	answered := make(chan error, 1)
-	if err := leader.ProposeAsync([]byte("y"), func(_ engine.Result, err error) { answered <- err }); err != nil {
+	if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("y")}, func(_ engine.Result, err error) { answered <- err }); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range c.Others(leader.NodeID()) {

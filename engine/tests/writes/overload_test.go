@@ -194,7 +194,7 @@ func sessionWriter(t *testing.T, r *engine.Raft) func(context.Context, []byte) e
 	var next atomic.Int64
 	return func(ctx context.Context, data []byte) error {
 		s := sessions[next.Add(1)%int64(len(sessions))]
-		_, err := s.Propose(ctx, data)
+		_, err := r.Submit(ctx, engine.Proposal{Data: data, Session: s})
 		if open := (*engine.OpenCommandError)(nil); errors.As(err, &open) {
 			return errors.Join(err, s.GiveUp(open.Serial))
 		}
@@ -615,7 +615,7 @@ func TestCancelledForwardIsNotAppended(t *testing.T) {
 		leader, follower := c.Follower()
 		machines[leader.NodeID()].Pause(2 * time.Second)
 		for range 2 {
-			if err := leader.ProposeAsync(make([]byte, 1<<20), func(engine.Result, error) {}); err != nil {
+			if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 1<<20)}, func(engine.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 		}

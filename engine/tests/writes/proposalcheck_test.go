@@ -47,14 +47,11 @@ func TestEveryWriteAsksTheProposalChecker(t *testing.T) {
 	for call, err := range map[string]error{
 		"Propose":                  errorOf(node.Propose(ctx, bad)),
 		"ProposeBatch":             errorOf(node.ProposeBatch(ctx, [][]byte{[]byte("good"), bad})),
-		"ProposeIf":                errorOf(node.ProposeIf(ctx, engine.LeaderID{Term: 1, Node: 1}, bad)),
 		"ProposeOnce":              errorOf(node.ProposeOnce(ctx, session.ID(), 1, bad)),
 		"Submit":                   errorOf(node.Submit(ctx, engine.Proposal{Data: bad, Forward: true})),
 		"Submit in a session":      errorOf(node.Submit(ctx, engine.Proposal{Data: bad, Session: session})),
 		"Session.Do":               errorOf(session.Do(ctx, bad)),
 		"SessionPool.Do":           errorOf(engine.NewSessionPool(node).Do(ctx, bad)),
-		"ProposeAsync":             node.ProposeAsync(bad, ignore),
-		"ProposeAsyncContext":      node.ProposeAsyncContext(ctx, bad, ignore),
 		"SubmitAsync":              node.SubmitAsync(ctx, engine.Proposal{Data: bad}, ignore),
 		"SubmitAsync in a session": node.SubmitAsync(ctx, engine.Proposal{Data: bad, Session: session}, ignore),
 	} {

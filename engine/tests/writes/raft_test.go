@@ -58,11 +58,11 @@ func testResultsAreTheStateMachines(t *testing.T) {
 		t.Fatalf("ProposeBatch = %v, %v", results, err)
 	}
 	async := make(chan string, 1)
-	if err := leader.ProposeAsync([]byte("d"), func(r engine.Result, err error) { async <- fmt.Sprint(string(r.Data), err) }); err != nil {
+	if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("d")}, func(r engine.Result, err error) { async <- fmt.Sprint(string(r.Data), err) }); err != nil {
 		t.Fatal(err)
 	}
 	if got := <-async; got != "4<nil>" {
-		t.Fatalf("ProposeAsync gave %q", got)
+		t.Fatalf("SubmitAsync gave %q", got)
 	}
 	if r, err := leader.Propose(t.Context(), nil); err != nil || string(r.Data) != "5" {
 		t.Fatalf("an empty proposal = %q, %v", r.Data, err)
@@ -94,8 +94,8 @@ func testFollowerNamesTheLeader(t *testing.T) {
 		if _, err := n.ProposeBatch(t.Context(), [][]byte{nil}); !errors.As(err, &notLeader) {
 			t.Fatalf("ProposeBatch: %v", err)
 		}
-		if err := n.ProposeAsync(nil, func(engine.Result, error) { t.Error("called") }); !errors.As(err, &notLeader) {
-			t.Fatalf("ProposeAsync: %v", err)
+		if err := n.SubmitAsync(context.Background(), engine.Proposal{Data: nil}, func(engine.Result, error) { t.Error("called") }); !errors.As(err, &notLeader) {
+			t.Fatalf("SubmitAsync: %v", err)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func testDeposedLeaderTellsThatItDoesNotKnow(t *testing.T) {
 	}
 	c.Net.Partition([]codec.NodeID{old.NodeID()}, others)
 	fate := make(chan error, 1)
-	if err := old.ProposeAsync([]byte("lost?"), func(_ engine.Result, err error) { fate <- err }); err != nil {
+	if err := old.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("lost?")}, func(_ engine.Result, err error) { fate <- err }); err != nil {
 		t.Fatal(err)
 	}
 	next := c.LeaderAmong(others)
@@ -340,7 +340,7 @@ func testCloseWaitsForWhatItTook(t *testing.T) {
 	const callers = 1000
 	errs := make(chan error, callers)
 	for n := range callers {
-		if err := leader.ProposeAsync(fmt.Append(nil, n), func(_ engine.Result, err error) { errs <- err }); err != nil {
+		if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: fmt.Append(nil, n)}, func(_ engine.Result, err error) { errs <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -458,7 +458,7 @@ func testBusyWhenNobodyCommits(t *testing.T) {
 	answered := make(chan error, 1000)
 	taken := 0
 	for range 1000 {
-		if err = leader.ProposeAsync(make([]byte, 1<<10), func(_ engine.Result, err error) { answered <- err }); err != nil {
+		if err = leader.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 1<<10)}, func(_ engine.Result, err error) { answered <- err }); err != nil {
 			break
 		}
 		taken++
@@ -491,7 +491,7 @@ func TestNoAllocationPerEntryOnTheLeader(t *testing.T) {
 	run := func(rounds int) {
 		for range rounds {
 			for range window {
-				if err := leader.ProposeAsync(data, fn); err != nil {
+				if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: data}, fn); err != nil {
 					t.Fatal(err)
 				}
 			}

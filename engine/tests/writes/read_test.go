@@ -205,7 +205,7 @@ func TestReadWaitsForTheStateMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	answered := make(chan error, 1)
-	if err := r.ProposeAsync([]byte("x"), func(_ engine.Result, err error) { answered <- err }); err != nil {
+	if err := r.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("x")}, func(_ engine.Result, err error) { answered <- err }); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := r.Wait(t.Context(), engine.CommittedAtLeast(settled.Last.Index+1)); err != nil {

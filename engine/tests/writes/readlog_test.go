@@ -71,7 +71,7 @@ func testReadLogLeavesOutWhatIsNotCommitted(t *testing.T) {
 	c.Net.Partition([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID()))
 	before := leader.Metrics().Last.Index
 	lost := make(chan error, 1)
-	if err := leader.ProposeAsync([]byte("alone"), func(_ engine.Result, err error) { lost <- err }); err != nil {
+	if err := leader.SubmitAsync(context.Background(), engine.Proposal{Data: []byte("alone")}, func(_ engine.Result, err error) { lost <- err }); err != nil {
 		t.Fatal(err)
 	}
 	testbed.Until(t, "the leader to append it", func() bool { return leader.Metrics().Last.Index == before+1 })

@@ -19,8 +19,8 @@ func TestBlockedSessionLogsOnce(t *testing.T) {
 	for name, call := range map[string]func(context.Context, *engine.Raft, *engine.Session) error{
 		"Reserve": func(_ context.Context, _ *engine.Raft, s *engine.Session) error { return testbed.Err(s.Reserve()) },
 		"Do":      func(ctx context.Context, _ *engine.Raft, s *engine.Session) error { return testbed.Err(s.Do(ctx, nil)) },
-		"Propose": func(ctx context.Context, _ *engine.Raft, s *engine.Session) error {
-			return testbed.Err(s.Propose(ctx, nil))
+		"Submit": func(ctx context.Context, r *engine.Raft, s *engine.Session) error {
+			return testbed.Err(r.Submit(ctx, engine.Proposal{Data: nil, Session: s}))
 		},
 		"SubmitAsync": func(ctx context.Context, r *engine.Raft, s *engine.Session) error {
 			return r.SubmitAsync(ctx, engine.Proposal{Session: s}, func(engine.Result, error) {})

@@ -16,8 +16,8 @@ func TestEndedSessionSaysWhetherTheCallHadAnEffect(t *testing.T) {
 			return testbed.Err(p.follower.ProposeOnce(p.t.Context(), s.ID(), 1, []byte(data)))
 		},
 		"Do": func(p pooled, s *engine.Session) error { return testbed.Err(s.Do(p.t.Context(), []byte(data))) },
-		"Propose and Retry": func(p pooled, s *engine.Session) error {
-			_, err := s.Propose(p.t.Context(), []byte(data))
+		"Submit and Retry": func(p pooled, s *engine.Session) error {
+			_, err := p.follower.Submit(p.t.Context(), engine.Proposal{Data: []byte(data), Session: s})
 			for errors.As(err, new(*engine.OpenCommandError)) {
 				_, err = s.Retry(p.t.Context(), 1, []byte(data))
 			}

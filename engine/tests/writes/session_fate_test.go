@@ -88,7 +88,7 @@ func TestCauseOfAContextSettlesNothing(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
 			fate := make(chan error, 1)
 			go func() {
-				_, err := s.Propose(ctx, []byte("x"))
+				_, err := r.Submit(ctx, engine.Proposal{Data: []byte("x"), Session: s})
 				fate <- err
 			}()
 			<-sm.entered
@@ -97,7 +97,7 @@ func TestCauseOfAContextSettlesNothing(t *testing.T) {
 			if err := <-fate; !errors.As(err, &open) || open.Serial != 1 || !errors.Is(err, cause) {
 				t.Errorf("on its way it ended with %v, want an OpenCommandError", err)
 			}
-			if _, err := s.Propose(ctx, []byte("never")); !endedBy(err, cause) {
+			if _, err := r.Submit(ctx, engine.Proposal{Data: []byte("never"), Session: s}); !endedBy(err, cause) {
 				t.Errorf("proposed too late: %v, want a ContextError", err)
 			}
 			serial, err := s.Reserve()

@@ -38,7 +38,7 @@ var commandCalls = map[string]func(p pooled, s *engine.Session, serial uint64) e
 // effect itself, but it must not say so of the command.
 func TestClosedCommandNeverClaimsNoEffect(t *testing.T) {
 	pay := func(p pooled, s *engine.Session) {
-		if _, err := s.Propose(p.t.Context(), []byte(payment)); err != nil {
+		if _, err := p.leader.Submit(p.t.Context(), engine.Proposal{Data: []byte(payment), Session: s}); err != nil {
 			p.t.Fatal(err)
 		}
 	}
@@ -62,7 +62,7 @@ func TestClosedCommandNeverClaimsNoEffect(t *testing.T) {
 		"given up on its way": func(p pooled, s *engine.Session) (*engine.Session, uint64) {
 			ctx, cancel := context.WithTimeout(p.t.Context(), poolRoundTrip/2)
 			defer cancel()
-			if _, err := s.Propose(ctx, []byte(payment)); !errors.As(err, new(*engine.OpenCommandError)) {
+			if _, err := p.leader.Submit(ctx, engine.Proposal{Data: []byte(payment), Session: s}); !errors.As(err, new(*engine.OpenCommandError)) {
 				p.t.Fatalf("got %v, want an open command", err)
 			}
 			if err := s.GiveUp(1); err != nil {
@@ -110,7 +110,7 @@ func TestRefusedRetryKeepsTheOutcomeUnknown(t *testing.T) {
 		s := testbed.OpenSession(t, p.leader)
 		ctx, cancel := context.WithTimeout(t.Context(), poolRoundTrip/2)
 		defer cancel()
-		if _, err := s.Propose(ctx, []byte(payment)); !errors.As(err, new(*engine.OpenCommandError)) {
+		if _, err := p.leader.Submit(ctx, engine.Proposal{Data: []byte(payment), Session: s}); !errors.As(err, new(*engine.OpenCommandError)) {
 			t.Fatalf("got %v, want an open command", err)
 		}
 		if _, err := s.Retry(ctx, 1, []byte(payment)); !errors.As(err, new(*engine.OpenCommandError)) {

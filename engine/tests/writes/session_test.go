@@ -55,14 +55,18 @@ func TestRetryAcrossFailoverIsAppliedOnce(t *testing.T) {
 		for n := range 400 {
 			wg.Go(func() {
 				started <- struct{}{}
-				propose(fmt.Sprint(n), func() (engine.Result, error) { return s.Propose(t.Context(), fmt.Append(nil, n)) })
+				propose(fmt.Sprint(n), func() (engine.Result, error) {
+					return first.Submit(t.Context(), engine.Proposal{Data: fmt.Append(nil, n), Session: s})
+				})
 			})
 		}
 		for range 200 {
 			<-started
 		}
 		c.Cables.Part([]codec.NodeID{first.NodeID()}, c.Others(first.NodeID()))
-		propose("behind the cut", func() (engine.Result, error) { return s.Propose(t.Context(), []byte("behind the cut")) })
+		propose("behind the cut", func() (engine.Result, error) {
+			return first.Submit(t.Context(), engine.Proposal{Data: []byte("behind the cut"), Session: s})
+		})
 		wg.Wait()
 		if len(open) == 0 {
 			t.Error("no command was open: the test did not test what it is for")
@@ -92,12 +96,12 @@ func deposed(t *testing.T, c *testbed.Cluster) (engine.SessionState, uint64) {
 	t.Helper()
 	old := c.Leader()
 	s := testbed.OpenSession(t, old)
-	if _, err := s.Propose(t.Context(), []byte("before")); err != nil {
+	if _, err := old.Submit(t.Context(), engine.Proposal{Data: []byte("before"), Session: s}); err != nil {
 		t.Fatal(err)
 	}
 	others := c.Others(old.NodeID())
 	c.Cables.Part([]codec.NodeID{old.NodeID()}, others)
-	_, err := s.Propose(t.Context(), []byte("lost?"))
+	_, err := old.Submit(t.Context(), engine.Proposal{Data: []byte("lost?"), Session: s})
 	var open *engine.OpenCommandError
 	var unknown *engine.UnknownError
 	if !errors.As(err, &open) || open.Session != s.ID() || open.Serial != 2 || !errors.As(err, &unknown) || unknown.LogID.IsZero() {
@@ -162,7 +166,7 @@ func testEvictedSessionIsAnError(t *testing.T) {
 	if _, err := testbed.Resume(t, leader, state).Retry(t.Context(), serial, []byte("x")); !errors.As(err, &expired) || expired.Session != old.ID() {
 		t.Fatalf("a late retry after eviction: %v", err)
 	}
-	if _, err := old.Propose(t.Context(), []byte("y")); !errors.As(err, &expired) {
+	if _, err := leader.Submit(t.Context(), engine.Proposal{Data: []byte("y"), Session: old}); !errors.As(err, &expired) {
 		t.Fatalf("a new command after eviction: %v", err)
 	}
 	if got := old.State().Open; got != nil {
@@ -253,10 +257,10 @@ func TestFailedAttemptLeavesNothingOpen(t *testing.T) {
 	s := testbed.OpenSession(t, r)
 	ended, cancel := context.WithCancelCause(t.Context())
 	cancel(errors.New("too late"))
-	if _, err := s.Propose(t.Context(), make([]byte, 101)); !errors.Is(err, engine.ErrTooLarge) || err.Error() != "command of 101 bytes, limit 100: too large" {
+	if _, err := r.Submit(t.Context(), engine.Proposal{Data: make([]byte, 101), Session: s}); !errors.Is(err, engine.ErrTooLarge) || err.Error() != "proposal of 101 bytes, limit 100: too large" {
 		t.Errorf("too large: %v", err)
 	}
-	if _, err := s.Propose(t.Context(), make([]byte, 100)); err != nil {
+	if _, err := r.Submit(t.Context(), engine.Proposal{Data: make([]byte, 100), Session: s}); err != nil {
 		t.Errorf("of the largest size: %v", err)
 	}
 	if _, err := s.Do(ended, nil); err == nil {
@@ -268,7 +272,7 @@ func TestFailedAttemptLeavesNothingOpen(t *testing.T) {
 		}
 	}
 	state := s.State()
-	_, err := s.Propose(t.Context(), nil)
+	_, err := r.Submit(t.Context(), engine.Proposal{Data: nil, Session: s})
 	if !errors.Is(err, engine.ErrBusy) || !strings.Contains(err.Error(), fmt.Sprint("open command with serial ", state.Open[0])) {
 		t.Errorf("beyond the window: %v", err)
 	}
@@ -319,7 +323,7 @@ func testOnDiskRetryIsAppliedOnce(t *testing.T) {
 	o, disks := testbed.OnDisks(testbed.Options{Nodes: 1})
 	c := testbed.Start(t, o)
 	s := testbed.OpenSession(t, c.Nodes[1])
-	first, err := s.Propose(t.Context(), []byte("x"))
+	first, err := c.Nodes[1].Submit(t.Context(), engine.Proposal{Data: []byte("x"), Session: s})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -128,8 +128,8 @@ func TestCloseOnEveryPath(t *testing.T) {
 	})
 }
 
-// ProposeAsyncContext looks at its context only during the call, also if the write is traced and
-// waits in the queue. Barrier returns once all such writes are applied.
+// A write whose context can't end stays, also if it is traced and waits in the queue. Barrier
+// returns once all such writes are applied.
 func TestAcceptedAsyncWritesStay(t *testing.T) {
 	t.Parallel()
 	for _, trace := range []*engine.CallTrace{nil, {}} {
@@ -145,14 +145,14 @@ func TestAcceptedAsyncWritesStay(t *testing.T) {
 			datas := append([]string{"late"}, slices.Repeat([]string{strings.Repeat("x", 16<<10)}, 200)...)
 			for _, data := range datas {
 				buffer := []byte(data)
-				if err := r.ProposeAsyncContext(ctx, buffer, func(engine.Result, error) {}); err != nil {
+				if err := r.SubmitAsync(context.WithoutCancel(ctx), engine.Proposal{Data: buffer}, func(engine.Result, error) {}); err != nil {
 					t.Fatal(err)
 				}
 				clear(buffer)
 				synctest.Wait()
 			}
 			cancel()
-			if err := r.ProposeAsyncContext(ctx, nil, func(engine.Result, error) {}); !errors.Is(err, context.Canceled) {
+			if err := r.SubmitAsync(ctx, engine.Proposal{Data: nil}, func(engine.Result, error) {}); !errors.Is(err, context.Canceled) {
 				t.Errorf("with an ended context: %v", err)
 			}
 			if _, err := r.Barrier(t.Context()); err != nil || !slices.Equal(sm.Datas, datas) {

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-func TestProposeIfHoldsToItsLeadership(t *testing.T) {
+func TestIfLeaderHoldsToItsLeadership(t *testing.T) {
 	t.Parallel()
 	testbed.EachKind(t, func(t *testing.T, o testbed.Options) {
 		o.Cables, o.Adjust = true, testbed.LongTimeouts
@@ -23,19 +23,19 @@ func TestProposeIfHoldsToItsLeadership(t *testing.T) {
 			t.Fatal(err)
 		}
 		lead := r.LogID.Leader
-		if r, err = leader.ProposeIf(t.Context(), lead, []byte("b")); err != nil || r.LogID.Leader != lead {
+		if r, err = leader.Submit(t.Context(), engine.Proposal{Data: []byte("b"), IfLeader: lead}); err != nil || r.LogID.Leader != lead {
 			t.Fatalf("under its own leadership: %v, %v", r.LogID, err)
 		}
 		for _, other := range []codec.LeaderID{{Term: lead.Term + 1, Node: lead.Node}, {Term: lead.Term, Node: lead.Node + 1}} {
 			var refused *engine.LeadershipError
-			_, err := leader.ProposeIf(t.Context(), other, []byte("never"))
+			_, err := leader.Submit(t.Context(), engine.Proposal{Data: []byte("never"), IfLeader: other})
 			if !errors.As(err, &refused) || refused.Want != other || refused.Vote.Leader != lead || refused.Node != leader.NodeID() {
 				t.Fatalf("under another: %v", err)
 			}
 		}
 		c.Cables.Part([]codec.NodeID{leader.NodeID()}, c.Others(leader.NodeID()))
 		next := c.Succeed(c.Others(leader.NodeID()))
-		if _, err := next.ProposeIf(t.Context(), lead, []byte("never")); !errors.As(err, new(*engine.LeadershipError)) {
+		if _, err := next.Submit(t.Context(), engine.Proposal{Data: []byte("never"), IfLeader: lead}); !errors.As(err, new(*engine.LeadershipError)) {
 			t.Fatalf("at the next leader: %v", err)
 		}
 		c.Cables.Heal()
@@ -43,7 +43,7 @@ func TestProposeIfHoldsToItsLeadership(t *testing.T) {
 			t.Fatal(err)
 		}
 		testbed.Until(t, "the old leader to follow", func() bool { return !testbed.Leads(leader) })
-		if _, err := leader.ProposeIf(t.Context(), lead, []byte("never")); !errors.As(err, new(*engine.NotLeaderError)) {
+		if _, err := leader.Submit(t.Context(), engine.Proposal{Data: []byte("never"), IfLeader: lead}); !errors.As(err, new(*engine.NotLeaderError)) {
 			t.Fatalf("at the old leader: %v", err)
 		}
 		c.Once(3)
@@ -125,16 +125,6 @@ func testSubmitWithAnEndedContext(t *testing.T) {
 	close(sm.gate)
 }
 
-// TestProposeIfWithoutALeadership: the zero leadership, as of a failed call, would be no condition
-// at all.
-func TestProposeIfWithoutALeadership(t *testing.T) {
-	t.Parallel()
-	r := testbed.OpenAloneIn(t, t.TempDir(), &testbed.Blob{}, nil)
-	if _, err := r.ProposeIf(t.Context(), codec.LeaderID{}, []byte("x")); !errors.As(err, new(*engine.ArgumentError)) {
-		t.Errorf("%v, want that it is refused", err)
-	}
-}
-
 // TestConditionsOfNothing: conditions without a function are rejected, also within others.
 func TestConditionsOfNothing(t *testing.T) {
 	t.Parallel()
@@ -144,4 +134,29 @@ func TestConditionsOfNothing(t *testing.T) {
 			t.Errorf("%s: %v, want that it is refused", c.What, err)
 		}
 	}
+}
+
+// A proposal that is valid only on a leader would fail whenever the leadership has moved.
+func TestProposalsAreCheckedAlikeOnEveryNode(t *testing.T) {
+	t.Parallel()
+	testbed.Watched(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Memory: true})
+		forwarding := testbed.Resume(t, c.Leader(), testbed.OpenSession(t, c.Leader()).State(), engine.Forwarding())
+		committed := func(engine.LogID) { t.Error("a refused proposal was committed") }
+		for name, p := range map[string]engine.Proposal{
+			"Bulk and Forward":                  {Bulk: true, Forward: true},
+			"Bulk in a forwarding session":      {Bulk: true, Session: forwarding},
+			"Committed and Forward":             {Committed: committed, Forward: true},
+			"Committed in a forwarding session": {Committed: committed, Session: forwarding},
+			"a serial number without a session": {Serial: 1},
+		} {
+			for id, node := range c.Nodes {
+				_, blocking := node.Submit(t.Context(), p)
+				async := node.SubmitAsync(t.Context(), p, func(engine.Result, error) { t.Errorf("%s was answered", name) })
+				if !errors.As(blocking, new(*engine.ArgumentError)) || !errors.As(async, new(*engine.ArgumentError)) {
+					t.Errorf("%s on node %d: Submit returns %v, and SubmitAsync %v", name, id, blocking, async)
+				}
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"context"
 	"sync"
 	"testing"
 
@@ -32,7 +33,7 @@ func BenchmarkProposeWindow(b *testing.B) {
 			for n := client * window; n < b.N; n += clients * window {
 				missing = window
 				for range window {
-					for leader.ProposeAsync(data, fn) != nil {
+					for leader.SubmitAsync(context.Background(), engine.Proposal{Data: data}, fn) != nil {
 					}
 				}
 				<-done
