@@ -16,7 +16,7 @@ func TestLoopCountsLocalAndForwardedCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &loop{intake: intake, box: node.NewMailbox(func() {}, 0, nil)}
-	if err := intake.SubmitAsync(context.Background(), Proposal{Data: nil}, func(Result, error) {}); err != nil {
+	if err := intake.SubmitAsync(context.Background(), &pipeline.Proposal{}, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	l.box.Forward(&replica.Forward{})

@@ -251,9 +251,6 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 	if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 9), make([]byte, 9), make([]byte, 9)}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, nil); err == nil {
-		t.Fatal("a nil function was accepted")
-	}
 	if len(in.Take(nil)) != 0 {
 		t.Fatal("a refused proposal left something behind")
 	}

@@ -52,7 +52,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			_, err := in.ProposeBatch(context.Background(), [][]byte{{1}, {2}, {3}})
 			done <- err
 		},
-		"SubmitAsync": func(in *Intake, done chan<- error) {
+		"SubmitAsync without a context": func(in *Intake, done chan<- error) {
 			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
 				done <- err
 			}

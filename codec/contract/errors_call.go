@@ -69,8 +69,8 @@ var ErrStopped = errors.New("stopped")
 // [AppliedError], [SerialReusedError], OpenCommandError, UnknownError, [StagedError],
 // [TransferError] or [PurgedError], and NoEffect is always false. The field Cause has the original.
 type ContextError struct {
-	Err   error  // the context's: [context.Canceled] or [context.DeadlineExceeded]
-	Cause error  // as [context.Cause] returns it; Err where the caller gave none
+	Err   error  // the context's: context.Canceled or context.DeadlineExceeded
+	Cause error  // as context.Cause returns it; Err where the caller gave none
 	What  string // what the call was waiting for
 }
 

@@ -70,7 +70,9 @@ func checkImports(t *tree, allowed map[string][]string) []string {
 			if !ok || (s.test() && (target == s.folder() || target == "internal/testenv")) {
 				continue
 			}
-			if !slices.ContainsFunc(allowed[rule], func(pattern string) bool { return matches(pattern, target) }) {
+			allows := func(pattern string) bool { return matches(pattern, target) }
+			forbids := func(pattern string) bool { return pattern[0] == '!' && allows(pattern[1:]) }
+			if !slices.ContainsFunc(allowed[rule], allows) || slices.ContainsFunc(allowed[rule], forbids) {
 				problems = append(problems, fmt.Sprintf("%s: imports %s, but %s may import only %v; imports go down", s.path, target, rule, allowed[rule]))
 			}
 		}

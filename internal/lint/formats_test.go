@@ -25,7 +25,7 @@ var formats = map[string][]string{
 	"restore entry":             {"engine/internal/snapshots/entry.go: entryVersion"},
 	"snapshot":                  {"wal/snapshot/format.go: formatVersion"},
 	"snapshot digests":          {"wal/snapshot/past.go: pastVersion"},
-	"applied sessions":          {"internal/sessions.go: sessionsVersion", "internal/sessions.go: sessionsVersion2"},
+	"applied sessions":          {"pipeline/sessions.go: sessionsVersion", "pipeline/sessions.go: sessionsVersion2"},
 	"table of sessions":         {"internal/session/encode.go: TableVersion", "internal/session/encode.go: TableVersion2"},
 	"handshake":                 {"codec/handshake.go: ProtocolVersion"},
 	"message":                   {"codec/message.go: MessageVersion"},

@@ -18,8 +18,8 @@ var belowEngine = []string{"codec/...", "internal/...", "netio/...", "pipeline",
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
 
 // mayImport says which packages of this module each subtree may import, in tests too. "x/..." means
-// x and everything below it. The narrowest match counts. All tests may also import
-// internal/testenv.
+// x and everything below it. The narrowest match counts, and "!x" takes x out again. All tests may
+// also import internal/testenv.
 var mayImport = map[string][]string{
 	".": {},
 
@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 	"wal/vfs/...": {"internal/datadir", "internal/errno"},
 
 	// The parts of the engine.
-	"engine/internal/...":          withLowerLayers("engine/consensus", "engine/internal/..."),
+	"engine/internal/...":          withLowerLayers("engine/consensus", "engine/internal/...", "!engine/internal/simulation/..."),
 	"engine/internal/shipment/...": {"codec/...", "wal/..."},
 
 	// Its pure parts, which must not reach a clock or a goroutine through another package.
@@ -46,13 +46,13 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "internal/blocks", "internal/origin"},
 	"engine/internal/admission/...": {"codec/...", "engine/consensus", "pipeline"},
 	"engine/internal/replica/...": {"codec/...", "engine/consensus", "engine/internal/admission", "engine/internal/control", "engine/internal/event",
-		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/brief", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
+		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/brief", "internal/cause", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
 	"engine/internal/snapshots/...": {"codec/...", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/internal/shipment",
 		"internal/datadir", "internal/origin", "internal/progress", "internal/session", "pipeline", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
-	"engine":                         withLowerLayers("engine/consensus", "engine/internal/...", "engine/storagetest"),
+	"engine":                         withLowerLayers("engine/consensus", "engine/internal/...", "!engine/internal/simulation/...", "engine/storagetest"),
 	"engine/internal/simulation/...": {"codec/...", "engine/consensus", "engine/internal/...", "internal/errno", "internal/origin", "internal/session", "pipeline", "wal/..."},
 	"engine/storagetest/...":         {"codec/...", "engine/internal/simulation", "pipeline", "wal/..."},
 
@@ -106,6 +106,7 @@ var pureLayer = layer{
 var pureImports = map[string][]string{
 	"engine/...": {"bytes", "cmp", "container/heap", "encoding/binary", "encoding/json", "errors", "fmt", "hash/fnv", "maps", "math",
 		"math/bits", "math/rand/v2", "slices", "sort", "strconv", "strings", "time"},
+	"engine/internal/replica/...": {"context"}, // for proposals that are never withdrawn
 	// Its jobs run outside the member's rounds, on a file system that is passed in.
 	"engine/internal/snapshots/...": {"bufio", "context", "crypto/sha256", "hash", "io", "io/fs", "log/slog", "os", "path/filepath",
 		"sync/atomic", "golang.org/x/time/rate"},
@@ -159,6 +160,7 @@ var sleepFiles = map[string]string{
 	"engine/tests/writes/alike_test.go":                   "the situations of a table, in virtual time",
 	"engine/tests/writes/close_slow_test.go":              "a state machine that takes its time, in virtual time",
 	"engine/tests/lifetime/life_test.go":                  "lets weeks pass, in virtual time",
+	"engine/tests/snapshots/rules_test.go":                "waits for records of results, in virtual time",
 	"engine/tests/snapshots/large_test.go":                "waits for elections, in virtual time",
 	"engine/tests/snapshots/reboot_test.go":               "keeps a node away for minutes, in virtual time",
 	"engine/tests/snapshots/copies_test.go":               "waits for elections, in virtual time",

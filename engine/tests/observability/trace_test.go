@@ -174,7 +174,9 @@ func testTracingChangesNoAnswer(t *testing.T) {
 			}
 		}
 	}
-	if n := len(recorder.take()); n < 36 {
+	// A call that is too large is refused before its trace begins, as is an asynchronous one whose
+	// context has ended.
+	if n := len(recorder.take()); n != 28 {
 		t.Errorf("%d calls were traced", n)
 	}
 }

@@ -369,7 +369,7 @@ func testOldSessionsAreUnknownAfterAnImport(t *testing.T) {
 	c.Kind.Machine = machine(testbed.Options{}).Machine
 	c.Open(1)
 	for n := range 20 {
-		if _, err := testbed.OpenSession(t, c.Leader()).Propose(t.Context(), fmt.Append(nil, n)); err != nil {
+		if _, err := c.Leader().Submit(t.Context(), engine.Proposal{Data: fmt.Append(nil, n), Session: testbed.OpenSession(t, c.Leader())}); err != nil {
 			t.Fatal(err)
 		}
 	}
