@@ -174,6 +174,7 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 		return fmt.Errorf("remove group %d: %w", group, err)
 	}
 	h.registry.Forget(group)
+	h.noteFit(group, nil)
 	// The snapshots go last, once the removal is durable. Otherwise a crash could leave the group
 	// with a purged log and no state. If the crash comes now, the next start deletes them.
 	return h.storage.Removed(group)

@@ -160,7 +160,7 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 	if s.Version = max(s.Version, has.Oldest); s.Version > 1 {
 		s.Level = codec.RuleVersionLevel
 	}
-	return s, cmp.Or(checkVersions(has, snapshotter), has.Check(c.NodeID, s.Version), c.checkLevel(s.Level))
+	return s, cmp.Or(has.Validate(snapshotter), has.Check(c.NodeID, s.Version), c.checkLevel(s.Level))
 }
 
 // futureTransport stands for the transport of a node that is not open yet, to check addresses.

@@ -31,14 +31,14 @@ type Replayed struct {
 // those. A record follows its entries by up to a second, so the last ones before UpTo may have none.
 //
 // Errors: a [DivergedError] for the first difference, at which the replay ends; a
-// [StateMachineError]; a [RuleVersionError]; an [ArgumentError] if sm is nil or not empty, or the state
-// is only in the files of an [OnDisk] state machine; [ErrWitnessLog]; the context's; those of
-// [StoppedNode.Examine].
+// [StateMachineError]; a [RuleVersionError]; an [ArgumentError] if sm is nil, or is [OnDisk] and
+// not empty, or if the state is only in the files of such a state machine; [ErrWitnessLog]; the
+// context's; those of [StoppedNode.Examine].
 func (n StoppedNode) Replay(ctx context.Context, sm StateMachine) (Replayed, error) {
 	if sm == nil {
 		return Replayed{}, fault.Argument("StoppedNode.Replay", "a nil state machine", "an empty one")
 	}
-	if err := checkVersions(pipeline.VersionsOf(sm), sm); err != nil {
+	if err := pipeline.VersionsOf(sm).Validate(sm); err != nil {
 		return Replayed{}, err
 	}
 	done, err := offline.Source(n).Replay(ctx, sm)

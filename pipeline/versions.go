@@ -1,8 +1,11 @@
 package pipeline
 
 import (
+	"fmt"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/internal/fault"
 )
 
 // Versions is a range of versions of a state machine's rules.
@@ -18,6 +21,15 @@ func VersionsOf(sm contract.StateMachine) Versions {
 		return Versions{oldest, newest}
 	}
 	return Versions{1, 1}
+}
+
+// Validate returns a [contract.ConfigError] unless v, the versions of a state machine, is a range.
+func (v Versions) Validate(sm contract.StateMachine) error {
+	if sm != nil && (v.Oldest == 0 || v.Oldest > v.Newest) {
+		got := fmt.Sprintf("%T, whose RuleVersions returns %d and %d", sm, v.Oldest, v.Newest)
+		return fault.Config("StateMachine", got, "an oldest version from 1 up to the newest")
+	}
+	return nil
 }
 
 // Check returns a [contract.RuleVersionError] if a node lacks a version. Zero Versions lack none.

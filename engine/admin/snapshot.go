@@ -84,7 +84,7 @@ func (h *handler) shorten(ctx context.Context, m *engine.Metrics) (kept string, 
 		return "", nil
 	}
 	if m.Snapshots.KeepIsSet {
-		return "Config.Keep asks for them", nil
+		return "Config.Keep asks for its entries", nil
 	}
 	err = h.node.Trigger().Purge(ctx, upTo)
 	if errors.Is(err, engine.ErrNothingToPurge) {

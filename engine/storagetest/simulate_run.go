@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/simulation"
+	"github.com/millrace/millrace/pipeline"
 )
 
 // clusters simulates clusters of the user's state machine, and shrinks a failing run.
@@ -48,17 +49,18 @@ func (c *clusters) chooseTime() error {
 		if err != nil {
 			return err
 		}
+		invalid := pipeline.VersionsOf(m).Validate(m)
 		closer, isCloser := m.(io.Closer)
 		if place.Close == nil && !isCloser {
-			return nil
+			return invalid
 		}
 		if hasOthers := len(w.stacks()) > 1; hasOthers {
 			c.realTime = true
 		}
 		if place.Close != nil {
-			return place.Close(m)
+			return errors.Join(invalid, place.Close(m))
 		}
-		return closer.Close()
+		return errors.Join(invalid, closer.Close())
 	})
 }
 

@@ -83,7 +83,7 @@ func (n *node) diverged(err error) bool {
 	if !errors.As(err, new(*contract.DivergedError)) || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
 		return false
 	}
-	if n.status.Role == consensus.Leader && n.member.Difference() != nil {
+	if n.status.Role == consensus.Leader && n.status.Established && n.member.Difference() != nil {
 		s.violate("node %d stops for its results, although clients have got them", n.id)
 	}
 	s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)

@@ -56,3 +56,48 @@ func testErrorsNameTheGroup(t *testing.T) {
 		t.Errorf("after Close: %v", err)
 	}
 }
+
+// otherRule answers differently than a register.
+type otherRule struct{}
+
+func (otherRule) Apply(entries []engine.Entry, results []engine.Result) error {
+	for i := range entries {
+		results[i].Data = []byte("other")
+	}
+	return nil
+}
+
+// A rolling upgrade must halt at a host whose program doesn't fit one of its groups.
+func TestHostWithADivergedGroupIsNotReady(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		h := testbed.StartHosts(t, 3, 4, 5)
+		h.Initialize(3, 4, 5)
+		h.Write(0, 3, "x")
+		ready := func() bool { return h.Hosts[2].Ready(h.Context()) == nil }
+		diverged := func() bool { return errors.As(h.Hosts[2].Ready(h.Context()), new(*engine.DivergedError)) }
+		reopen := func(group engine.GroupID) *engine.Raft {
+			if err := h.Rafts[2][group].Close(); err != nil {
+				t.Fatal(err)
+			}
+			r, err := h.Hosts[2].Open(group, engine.GroupConfig{}, otherRule{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		testbed.Until(t, "the host to be ready", ready)
+		time.Sleep(2 * time.Second)
+
+		<-reopen(3).Done()
+		if !diverged() {
+			t.Error("the host is ready although its replay has stopped a group")
+		}
+		h.OpenGroup(2, 3)
+		testbed.Until(t, "the host to be ready with the right program", ready)
+
+		reopen(4)
+		time.Sleep(5 * time.Second)
+		h.Write(0, 4, "x")
+		testbed.Until(t, "the host to report a running group", diverged)
+	})
+}

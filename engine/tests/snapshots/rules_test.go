@@ -158,6 +158,74 @@ func TestFollowerThatDiffersIsNotReady(t *testing.T) {
 	})
 }
 
+// The rest of such a replay is never committed, so the node can't know whether a later record
+// excuses it.
+func TestRewrittenStateIsNotSavedWithoutAQuorum(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		b := startBank(t, testbed.Options{Nodes: 3}, oldProgram)
+		b.deposit(10)
+		time.Sleep(2 * time.Second)
+		b.deposit(1)
+		leader := b.Leader().NodeID()
+		for _, id := range b.Others(leader) {
+			b.Close(id)
+		}
+		b.restart(hastyProgram, leader)
+		time.Sleep(10 * time.Second)
+		if _, err := b.Nodes[leader].Trigger().Snapshot(t.Context()); !errors.As(err, new(*engine.DivergedError)) {
+			t.Errorf("a snapshot of the balance %d: %v", b.accounts[leader].balance.Load(), err)
+		}
+		b.restart(oldProgram, 1, 2, 3)
+		b.wantBalance(1100)
+	})
+}
+
+// oddBank returns a cluster with a follower that has just begun to differ, and its other follower.
+func oddBank(t *testing.T, before func(b *bank, other codec.NodeID)) (b *bank, odd *engine.Raft, other codec.NodeID) {
+	b = startBank(t, testbed.Options{Nodes: 3}, oldProgram)
+	followers := b.Others(b.Leader().NodeID())
+	b.restart(hastyProgram, followers[0])
+	b.wantBalance(0)
+	before(b, followers[1])
+	b.deposit(1)
+	time.Sleep(10 * time.Second)
+	return b, b.Nodes[followers[0]], followers[1]
+}
+
+// A follower that is down says nothing about whether results differ by design.
+func TestDifferenceWhileAFollowerIsDown(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		b, odd, other := oddBank(t, func(b *bank, other codec.NodeID) { b.Close(other) })
+		if err := odd.Ready(t.Context()); !errors.As(err, new(*engine.DivergedError)) {
+			t.Errorf("the follower that differs: %v", err)
+		}
+		if _, err := odd.Export(t.Context(), t.TempDir()); !errors.As(err, new(*engine.DivergedError)) {
+			t.Errorf("its export: %v", err)
+		}
+		b.restart(oldProgram, odd.NodeID(), other)
+		b.wantBalance(100)
+		time.Sleep(2 * time.Second)
+		b.restart(hastyProgram, other)
+		stops(b.Cluster, other)
+	})
+}
+
+func TestFollowerThatDiffersNeverLeads(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		b, odd, other := oddBank(t, func(*bank, codec.NodeID) {})
+		b.Close(other)
+		time.Sleep(10 * time.Second)
+		if err := odd.Ready(t.Context()); !errors.As(err, new(*engine.DivergedError)) {
+			t.Errorf("while the other follower is down: %v", err)
+		}
+		b.deposit(1) // so that only the odd one can follow the leader
+		time.Sleep(time.Second)
+		b.Close(b.Leader().NodeID())
+		b.restart(oldProgram, other)
+		stops(b.Cluster, odd.NodeID())
+	})
+}
+
 func TestResultsThatDifferByDesignStopNobody(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		var calls atomic.Int64
@@ -311,5 +379,23 @@ func TestVersionFollowsTheData(t *testing.T) {
 	defer state.Close()
 	if _, err := testbed.OpenAloneIn(t, t.TempDir(), oldProgram(), nil).Restore(t.Context(), state); !errors.As(err, new(*engine.ArgumentError)) {
 		t.Errorf("a group of version 1 restores the export with %v", err)
+	}
+}
+
+// laterAccount has dropped version 1.
+type laterAccount struct{ account }
+
+func (*laterAccount) RuleVersions() (oldest, newest engine.RuleVersion) { return 2, 3 }
+
+func TestSettingsMustReachTheOldestVersion(t *testing.T) {
+	for field, cfg := range map[string]engine.Config{"RuleVersionMax": {RuleVersionMax: 1}, "ProtocolLevel": {ProtocolLevel: 5}} {
+		cfg.ClusterID, cfg.Dir, cfg.Listen = "bank", t.TempDir(), "127.0.0.1:0"
+		node, err := engine.Open(cfg, &laterAccount{})
+		if refused, ok := errors.AsType[*engine.ConfigError](err); !ok || refused.Field != field {
+			t.Errorf("with %s: %v", field, err)
+		}
+		if err == nil {
+			node.Close()
+		}
 	}
 }
