@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/loopback"
 )
 
@@ -33,15 +34,15 @@ func TestRefusalsPushOutNoOtherEvent(t *testing.T) {
 func TestEventKinds(t *testing.T) {
 	t.Parallel()
 	names := map[string]bool{}
-	for k := range eventKindEnd {
+	for k := range contract.EventKindEnd {
 		names[k.String()] = true
 	}
-	if len(names) != int(eventKindEnd) || names[""] {
-		t.Errorf("%d names for %d kinds: %v", len(names), eventKindEnd, names)
+	if len(names) != int(contract.EventKindEnd) || names[""] {
+		t.Errorf("%d names for %d kinds: %v", len(names), contract.EventKindEnd, names)
 	}
 	var hub eventHub
 	_, err := hub.subscribe(1, []EventKind{200})
-	if want := fmt.Sprintf("Events with EventKind(200), want a kind below %d", eventKindEnd); fmt.Sprint(err) != want {
+	if want := fmt.Sprintf("Events with EventKind(200), want a kind below %d", contract.EventKindEnd); fmt.Sprint(err) != want {
 		t.Errorf("%v, want %s", err, want)
 	}
 }

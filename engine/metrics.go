@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/space"
@@ -599,7 +600,7 @@ func (r *Raft) EventTotals() map[EventKind]EventTotal {
 func (h *Host) EventTotals() map[EventKind]EventTotal { return h.events.totals(h.storage.LastRepair()) }
 
 func (h *eventHub) totals(lastRepair time.Time) map[EventKind]EventTotal {
-	totals := make(map[EventKind]EventTotal, eventKindEnd)
+	totals := make(map[EventKind]EventTotal, contract.EventKindEnd)
 	for kind, count := range h.counted() {
 		total := EventTotal{Count: count}
 		switch {

@@ -4,32 +4,27 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
 // report turns a notice into an event for programs, a log line for operators, or both, in that
-// order. Each case below decides which; internal/event/notice.go says what the notices mean. The
-// logger omits attributes that are nil, node 0, or a zero log ID or vote.
+// order. The logger omits attributes that are nil, node 0, or a zero log ID or vote.
 func (l *loop) report(n event.Notice) {
-	switch n.Topic() {
-	case event.AboutLeadership:
-		l.reportLeadership(n)
-	case event.AboutNode:
-		l.reportNode(n)
-	case event.AboutClock:
-		l.reportClock(n)
-	case event.AboutLevel:
-		l.reportLevel(n)
-	case event.AboutPeer:
-		l.reportPeer(n)
-	case event.AboutSnapshot:
-		l.reportSnapshot(n)
-	default:
-		unknownNotice(n)
+	if failed, ok := n.(contract.NodeFailed); ok {
+		// A program may exit at this event, so the reason is logged first.
+		l.logFailure(failed.Cause)
 	}
+	if e := event.Public(n, l.cfg.NodeID); e != nil {
+		l.emit(e)
+	}
+	l.logLeadership(n)
+	l.logNode(n)
+	l.logClock(n)
+	l.logLevel(n)
+	l.logPeer(n)
+	l.logSnapshot(n)
 }
-
-func unknownNotice(n event.Notice) { panic(fmt.Sprintf("BUG: no report for %T", n)) }
 
 // unlessZero returns a number for a log line, or nil for 0, so that the logger omits it.
 func unlessZero[N ~int64 | ~uint64](n N) any {
@@ -39,11 +34,10 @@ func unlessZero[N ~int64 | ~uint64](n N) any {
 	return n
 }
 
-func (l *loop) reportLeadership(n event.Notice) {
+func (l *loop) logLeadership(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
 	case event.LeaderChanged:
-		l.emit(LeaderChanged{n.Leader, n.Vote})
 		args := []any{"leader", n.Leader.ID, "vote", n.Vote, "role", n.Role}
 		switch n.Leader.ID {
 		case 0:
@@ -54,15 +48,13 @@ func (l *loop) reportLeadership(n event.Notice) {
 		default:
 			log.Info("leader is known", args...)
 		}
-	case event.RoleChanged:
-		l.emit(RoleChanged{n.Before, n.Now, n.Vote, n.Cause})
+	case contract.RoleChanged:
 		if n.Cause != nil {
 			log.Warn("leader steps down", "vote", n.Vote, "error", n.Cause, "role", n.Now)
 		} else {
 			log.Debug("role changed", "vote", n.Vote, "role", n.Now)
 		}
 	case event.ElectionStarted:
-		l.emit(ElectionStarted{n.Vote, n.LeaderEnded})
 		args := []any{"leader", n.LostLeader, "vote", n.Vote, "entry", n.LastLog}
 		switch {
 		case n.LeaderEnded:
@@ -73,68 +65,50 @@ func (l *loop) reportLeadership(n event.Notice) {
 		default:
 			log.Debug("election started", args...)
 		}
-	case event.ElectionWon:
-		l.emit(ElectionWon{n.Vote})
-	case event.ElectionLost:
-		l.emit(ElectionLost{n.Vote})
+	case contract.ElectionLost:
 		log.Debug("election lost", "vote", n.Vote)
-	case event.TransferStarted:
-		l.emit(TransferStarted{n.Target})
+	case contract.TransferStarted:
 		log.Info("transferring the leadership", "peer", n.Target)
-	case event.TransferEnded:
-		l.emit(TransferEnded{n.Target, n.StillLeads})
 	case event.Leaderless:
 		log.Warn("no contact with a leader; writes are failing",
 			"waited", unlessZero(n.Waited), "awaits", l.Member.PublishedStatus().Awaits())
 	case event.LeaderHeard:
 		log.Info("contact with a leader restored", "leader", n.Leader, "waited", unlessZero(n.Waited))
-	default:
-		unknownNotice(n)
 	}
 }
 
-func (l *loop) reportNode(n event.Notice) {
+func (l *loop) logNode(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
 	case event.NodeRemoved:
-		l.emit(Removed{n.Membership})
 		log.Warn("this node was removed from its cluster", "peer", n.ToldBy, "entry", n.Membership)
 	case event.NodePaused:
 		log.Warn("node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it",
 			"waited", n.Late)
-	case event.NodeFailed:
-		l.reportFailure(n.Err)
-	case event.NodeCloses: // Close logs this itself if it has to wait long
 	case event.NodeRolledBack:
 		// The log now ends at Last, although it once had the committed entry Known.
-		l.emit(DiskWentBack{Node: l.cfg.NodeID, Last: n.Last, Known: n.Known})
 		log.Error("data directory of this node was replaced by an older copy: the node can't vote or lead until it has caught up",
 			"peer", n.ToldBy, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
 	case event.DataReplaced:
 		log.Warn("this node's data was replaced by the cluster's: the cluster started from a different imported state, or was "+
 			"recovered again", "entry", n.OldLast, "snapshot", n.Snapshot)
-	case event.DiskStalled:
-		l.emit(DiskStalled{n.Waited})
-		log.Warn("disk has stalled: it has flushed nothing", "waited", n.Waited)
-	case event.DiskRecovered:
-		l.emit(DiskRecovered{n.Stalled})
+	case contract.DiskStalled:
+		log.Warn("disk has stalled: it has flushed nothing", "waited", n.Waits)
+	case contract.DiskRecovered:
 		log.Info("disk has recovered", "waited", unlessZero(n.Stalled))
-	case event.StatesDiverged:
+	case contract.StatesDiverged:
 		// Alone is the ID of the one node that differs from all others, or 0 if that is unknown.
-		l.emit(StatesDiverged{Alone: n.Alone, First: n.First, Last: n.Last})
 		args := []any{"peer", n.Alone, "first", n.First, "last", unlessZero(n.Last)}
 		if n.Alone != 0 {
 			l.logs.stateMachine.Error("peer's state differs from all other nodes: run the same program on it", args...)
 		} else {
 			l.logs.stateMachine.Error("node states have diverged: run the same program on all nodes, or set Config.Compare to CompareOff if results may differ", args...)
 		}
-	default:
-		unknownNotice(n)
 	}
 }
 
-// reportClock logs under the key "waited" the size of an offset or a jump, not of a wait.
-func (l *loop) reportClock(n event.Notice) {
+// logClock logs under the key "waited" the size of an offset or a jump, not of a wait.
+func (l *loop) logClock(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
 	case event.ClockBehind:
@@ -148,12 +122,10 @@ func (l *loop) reportClock(n event.Notice) {
 	case event.TimeLeapt:
 		log.Warn("entry time jumped forward: "+
 			"check the clocks of all nodes, unless the cluster was stopped or idle for that long", "waited", n.By)
-	default:
-		unknownNotice(n)
 	}
 }
 
-func (l *loop) reportLevel(n event.Notice) {
+func (l *loop) logLevel(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
 	case event.LevelRaisedToNewest:
@@ -168,33 +140,27 @@ func (l *loop) reportLevel(n event.Notice) {
 	case event.MemberDataAwaited:
 		log.Warn("Config.MemberData is not published until all members support the required protocol level: upgrade, start or remove the others",
 			"error", n.Err)
-	default:
-		unknownNotice(n)
 	}
 }
 
 var errOtherMode = errors.New("it was initialized in another cluster of the same name, and must be set up again")
 
-func (l *loop) reportPeer(n event.Notice) {
+func (l *loop) logPeer(n event.Notice) {
 	log := l.logs.consensus
 	switch n := n.(type) {
-	case event.PeerHeard:
-		l.emit(PeerConnected{n.Peer})
+	case contract.PeerConnected:
 		log.Debug("peer is reachable", "peer", n.Peer)
-	case event.PeerFailed:
+	case contract.PeerFailed:
 		// The connection ended, could not be established, or has a full queue. The peer may be
 		// fine.
-		l.emit(PeerFailed{n.Peer})
 		log.Debug("packets to peer may have been lost", "peer", n.Peer)
-	case event.PeerLost:
+	case contract.PeerLost:
 		// The peer is reachable. What it has lost is part of its log.
-		l.emit(PeerLost{n.Peer, n.Match})
 		log.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
 			"copy of its data directory", "peer", n.Peer, "index", unlessZero(n.Match))
-	case event.PeerRolledBack:
-		l.emit(DiskWentBack{Node: n.Peer, Last: n.Last, Known: n.Known})
+	case contract.DiskWentBack:
 		log.Error("peer has an older copy of its data directory: it can't vote or lead until it has caught up",
-			"peer", n.Peer, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
+			"peer", n.Node, "last", unlessZero(n.Last), "index", unlessZero(n.Known))
 	case event.PeerSilent:
 		log.Warn("peer is connected but not responding: check whether its process is paused or hung",
 			"peer", n.Peer, "waited", n.Waited)
@@ -210,16 +176,13 @@ func (l *loop) reportPeer(n event.Notice) {
 		// logged.
 		l.logs.warnRarely(log, "dropping messages of a peer with another vote mode", n.Peer, errOtherMode)
 	case event.PeerOtherCluster:
-		l.emit(PeerRefused{n.Peer, n.Err})
 		if !n.Repeated {
 			log.Error("peer belongs to another cluster of the same name", "peer", n.Peer, "error", n.Err)
 		}
 	case event.PeerWrongKind:
-		l.emit(PeerRefused{n.Peer, n.Err})
 		log.Error("peer's Config.Witness does not match the membership: correct it, or remove the peer",
 			"peer", n.Peer, "error", n.Err)
 	case event.PeerTooOld:
-		l.emit(PeerRefused{n.Peer, n.Err})
 		log.Error("peer has a lower protocol level than the cluster, and receives nothing: upgrade it",
 			"peer", n.Peer, "error", n.Err)
 	case event.PeerPinned:
@@ -227,38 +190,22 @@ func (l *loop) reportPeer(n event.Notice) {
 			"peer", n.Peer, "error", fmt.Errorf("it has level %d", n.Level))
 	case event.PeerUnreadable:
 		l.logs.warnRarely(log, n.What, n.Peer, n.Err)
-	default:
-		unknownNotice(n)
 	}
 }
 
-func (l *loop) reportSnapshot(n event.Notice) {
+// logSnapshot leaves failures and the ends of transfers to package snapshots, which knows more.
+func (l *loop) logSnapshot(n event.Notice) {
 	log := l.logs.snapshots
 	switch n := n.(type) {
-	case event.SnapshotStarted:
-		l.emit(SnapshotStarted{n.AtLeast})
-	case event.SnapshotTaken:
-		l.emit(SnapshotTaken{n.Snapshot, n.Bytes})
+	case contract.SnapshotTaken:
 		log.Info("snapshot taken", "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
-	case event.SnapshotFailed:
-		// internal/snapshots/create.go has logged the failure.
-		l.emit(SnapshotFailed{n.Err})
-	case event.SnapshotSendStarted:
-		l.emit(SnapshotSendStarted{n.Peer, n.Snapshot, n.Bytes})
+	case contract.SnapshotSendStarted:
 		log.Info("snapshot sending started", "peer", n.Peer, "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
-	case event.SnapshotSendEnded:
-		// internal/snapshots/send.go logs the end, and any failure, with the sender's progress.
-		l.emit(SnapshotSendEnded{n.Peer, n.Snapshot, n.Err})
-	case event.SnapshotInstalled:
-		l.emit(SnapshotInstalled{n.Snapshot, n.Bytes, n.Peer})
+	case contract.SnapshotInstalled:
 		log.Info("snapshot installed", "peer", n.Peer, "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
-	case event.StateRestored:
-		l.emit(StateRestored{n.Snapshot, n.Bytes})
+	case contract.StateRestored:
 		log.Info("state restored", "snapshot", n.Snapshot, "bytes", unlessZero(n.Bytes))
 	case event.LogPurged:
-		l.emit(LogPurged{n.Purged})
 		log.Info("log purged", "entry", n.Purged, "snapshot", n.Snapshot)
-	default:
-		unknownNotice(n)
 	}
 }

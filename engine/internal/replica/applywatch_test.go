@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -48,7 +47,7 @@ func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 	}
 	g.until("another member leads", func() bool { return g.newLeader(leader) != nil })
 	var stall *contract.ApplyStallError
-	for _, n := range noticesOf[event.RoleChanged](leader) {
+	for _, n := range noticesOf[contract.RoleChanged](leader) {
 		errors.As(n.Cause, &stall)
 	}
 	if stall == nil || stall.Node != leader.id || stall.Waits < 3*timeout {

@@ -8,7 +8,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -43,7 +42,7 @@ func TestLostMessagesAboutStates(t *testing.T) {
 	}
 	g.lost = nil
 	g.pass(5 * timeout)
-	if told := noticesOf[event.StatesDiverged](leader); !errors.As(odd.Failure(), new(*contract.DivergedError)) || len(told) != 1 {
+	if told := noticesOf[contract.StatesDiverged](leader); !errors.As(odd.Failure(), new(*contract.DivergedError)) || len(told) != 1 {
 		t.Errorf("the member stops with %v, and the leader tells %+v", odd.Failure(), told)
 	}
 }

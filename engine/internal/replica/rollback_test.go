@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
@@ -290,7 +291,7 @@ func TestRollbackOfAPeerIsReportedOnce(t *testing.T) {
 		leader.receiveFrom(follower.id, control.RolledBack{Epoch: control.Epoch{Number: 11, Nonce: 1}})
 		leader.round()
 	}
-	if notices := noticesOf[event.PeerRolledBack](leader); len(notices) != 1 {
+	if notices := noticesOf[contract.DiskWentBack](leader); len(notices) != 1 {
 		t.Errorf("got the notices %+v, want one", notices)
 	}
 }

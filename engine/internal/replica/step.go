@@ -151,23 +151,23 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 			Vote: e.Vote, LastLog: r.status.LastLog, LostLeader: e.Peer, LeaderEnded: e.Ended,
 		})
 	case consensus.ElectionWon:
-		r.notice(event.ElectionWon{Vote: e.Vote})
+		r.notice(contract.ElectionWon{Vote: e.Vote})
 	case consensus.ElectionLost:
-		r.notice(event.ElectionLost{Vote: e.Vote})
+		r.notice(contract.ElectionLost{Vote: e.Vote})
 	case consensus.RoleChanged:
-		changed := event.RoleChanged{Before: e.Before, Now: r.status.Role, Vote: r.status.Vote}
+		changed := contract.RoleChanged{Before: e.Before, Now: r.status.Role, Vote: r.status.Vote}
 		changed.Cause = r.noteRole(e)
 		r.notice(changed)
 	case consensus.TransferStarted:
 		r.admitting.transfer.begin(r, 0)
-		r.notice(event.TransferStarted{Target: e.Peer})
+		r.notice(contract.TransferStarted{Target: e.Peer})
 	case consensus.TransferEnded:
 		r.requestRound() // to take the proposals that waited
-		r.notice(event.TransferEnded{Target: e.Peer, StillLeads: r.status.Role == consensus.Leader})
+		r.notice(contract.TransferEnded{Target: e.Peer, Leading: r.status.Role == consensus.Leader})
 	case consensus.MembershipChanged:
 		r.members.changed()
 	case consensus.PeerLost:
-		lost := event.PeerLost{Peer: e.Peer}
+		lost := contract.PeerLost{Peer: e.Peer}
 		if p := r.peer(e.Peer); p != nil {
 			lost.Match = p.Match
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/event"
 )
@@ -65,11 +66,11 @@ func (d *diskWatch) round() {
 	case !d.stalled && waits >= d.r.cfg.ElectionTimeoutMin:
 		d.stalled = true
 		d.since = now.Add(-waits)
-		d.r.notice(event.DiskStalled{Waited: waits})
+		d.r.notice(contract.DiskStalled{Waits: waits})
 	case d.stalled && waits < time.Duration(now-d.since):
 		// The current wait is shorter than the stall, so the disk has made progress.
 		d.stalled = false
-		d.r.notice(event.DiskRecovered{Stalled: time.Duration(now - d.since)})
+		d.r.notice(contract.DiskRecovered{Stalled: time.Duration(now - d.since)})
 	}
 }
 

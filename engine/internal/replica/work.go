@@ -32,7 +32,7 @@ func (w *Work) Reset() {
 // notice reports an event to the caller.
 func (r *Replica) notice(n event.Notice) {
 	// A peer that has returned needs a recent time in the log to check its clock against.
-	if heard, ok := n.(event.PeerHeard); ok {
+	if heard, ok := n.(contract.PeerConnected); ok {
 		r.times.noteReturned(heard.Peer)
 		r.records.noteReturned()
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 )
@@ -74,10 +74,10 @@ func (k *snapshotFiles) Chunk(p *codec.Packet) {
 }
 
 // checkSendEnded checks that a peer calls a snapshot damaged only if a disk may have damaged it.
-func (k *snapshotFiles) checkSendEnded(e notice.SnapshotSendEnded) {
+func (k *snapshotFiles) checkSendEnded(e contract.SnapshotSendEnded) {
 	n := k.n
-	if errors.Is(e.Err, shipment.ErrDamaged) && !k.rotten[e.Snapshot] && !n.disk.damaged && !n.disk.flipped && !n.fromEarlierCluster {
-		n.s.violate("node %d refuses the intact snapshot %v of node %d: %v", e.Peer, e.Snapshot, n.id, e.Err)
+	if errors.Is(e.Cause, shipment.ErrDamaged) && !k.rotten[e.Snapshot] && !n.disk.damaged && !n.disk.flipped && !n.fromEarlierCluster {
+		n.s.violate("node %d refuses the intact snapshot %v of node %d: %v", e.Peer, e.Snapshot, n.id, e.Cause)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -97,7 +96,7 @@ func (n *node) diverged(err error) bool {
 }
 
 // checkDivergenceReport compares a report of different states with the programs that have run.
-func (s *run) checkDivergenceReport(n *node, x notice.StatesDiverged) {
+func (s *run) checkDivergenceReport(n *node, x contract.StatesDiverged) {
 	// A node with the files of an earlier cluster has another state, too.
 	mayDiffer := func(o *node) bool {
 		return (x.Alone == 0 || x.Alone == o.id) && (o.program.before || o.fromEarlierCluster)

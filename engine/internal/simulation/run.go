@@ -282,11 +282,11 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 		if !n.restored || (toldHere && !n.rolledBack) {
 			s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, x.ToldBy, x.Last, x.Known)
 		}
-	case notice.PeerRolledBack:
-		if !s.node(x.Peer).rolledBack {
-			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Peer, x.Last, x.Known)
+	case contract.DiskWentBack:
+		if !s.node(x.Node).rolledBack {
+			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Node, x.Last, x.Known)
 		}
-	case notice.StatesDiverged:
+	case contract.StatesDiverged:
 		s.checkDivergenceReport(n, x)
 	case notice.DataReplaced:
 		s.counts[CountReplaced]++

@@ -176,21 +176,21 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 	s, n := k.n.s, k.n
 	s.tracef("node %d: %T%+v", n.id, e, e)
 	switch e := e.(type) {
-	case notice.SnapshotTaken:
+	case contract.SnapshotTaken:
 		s.counts[CountSnapshots]++
 		k.replaces(e.Snapshot)
 		s.note(32, uint64(n.id), uint64(e.Snapshot.Index))
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
-	case notice.SnapshotFailed:
+	case contract.SnapshotFailed:
 		k.failed = true
-		if !diskFault(e.Err) && !errors.As(e.Err, new(*contract.DivergedError)) {
-			s.violate("node %d can't take a snapshot: %v", n.id, e.Err)
+		if !diskFault(e.Cause) && !errors.As(e.Err, new(*contract.DivergedError)) {
+			s.violate("node %d can't take a snapshot: %v", n.id, e.Cause)
 		}
-	case notice.SnapshotSendStarted:
+	case contract.SnapshotSendStarted:
 		s.counts[CountShipped]++
-	case notice.SnapshotSendEnded:
+	case contract.SnapshotSendEnded:
 		k.checkSendEnded(e)
-	case notice.StateRestored:
+	case contract.StateRestored:
 		k.replaces(e.Snapshot)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/internal/progress"
@@ -130,7 +130,7 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 			l.pending--
 			l.installing = l.pending > 0
 			if err == nil {
-				g.env.Tell(event.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
+				g.env.Tell(contract.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
 				g.beginReplay()
 			}
 		})

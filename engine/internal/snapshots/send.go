@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -73,9 +73,9 @@ type send struct {
 	heldBack heldBack // for how long the default rate limit has slowed the transfer
 }
 
-// stop gives up the slot and the sender, if there are any. It reports no [event.SnapshotSendEnded],
-// and not all callers do: a transfer ends without one if the vote changes, if the peer needs
-// another snapshot, or if the group stops.
+// stop gives up the slot and the sender, if there are any. It reports no
+// [contract.SnapshotSendEnded], and not all callers do: a transfer ends without one if the vote
+// changes, if the peer needs another snapshot, or if the group stops.
 func (s *send) stop() {
 	s.ticket.End()
 	s.ticket, s.install = nil, 0
@@ -209,7 +209,7 @@ func (ss *sending) finish(s *send) {
 		p := s.sender.Progress()
 		g.log.Info("snapshot sending finished", "peer", s.to.To, "snapshot", s.info.Base.ID,
 			"bytes", p.Size, "held", p.Held, "sent", p.Sent, "resent", p.Again, "waited", g.env.Now().Sub(p.Began))
-		g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID})
+		g.env.Tell(contract.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID})
 	}
 	s.stop()
 }
@@ -290,7 +290,7 @@ func (ss *sending) postponeStuckSender() bool {
 	s := ss.sends[i]
 	g.log.Info("snapshot sending postponed: the peer is making no progress, and another one is waiting",
 		"peer", s.to.To, "snapshot", s.info.Base.ID, "held", s.sender.Progress().Held)
-	g.env.Tell(event.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Err: shipment.ErrSilent})
+	g.env.Tell(contract.SnapshotSendEnded{Peer: s.to.To, Snapshot: s.info.Base.ID, Cause: shipment.ErrSilent})
 	s.stop()
 	s.asked = g.member.Now()
 	return true
@@ -369,7 +369,7 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 	if !s.onlyBase() {
 		ss.reportRatio(to)
 	}
-	g.env.Tell(event.SnapshotSendStarted{Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
+	g.env.Tell(contract.SnapshotSendStarted{Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
 }
 
 // failed handles a sender that ended early. The core decides when the peer gets another snapshot.
@@ -378,7 +378,7 @@ func (ss *sending) failed(s *send, err error) {
 	to, info := s.to.To, s.info
 	g.log.Warn("snapshot sending failed",
 		"peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
-	g.env.Tell(event.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Err: err})
+	g.env.Tell(contract.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Cause: err})
 	s.stop()
 	s.backoff = min(max(2*s.backoff, sendRetryMin), sendRetryMax)
 	s.retry = g.member.Now().Add(s.backoff)
