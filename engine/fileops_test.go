@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/door"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -185,7 +186,7 @@ func (s *scene) config(id engine.NodeID, disk vfs.FS) engine.Config {
 	cfg := engine.Config{NodeID: id, ClusterID: "files", Dir: "/data", SegmentBytes: 256 << 10, SnapshotsKept: 2}
 	cfg.Snapshot = engine.SnapshotPolicy{Bytes: -1}
 	cfg.Dial = s.network.dial
-	cfg.SetDataFS(disk)
+	door.Of(&cfg).FS = disk
 	return cfg
 }
 

@@ -22,9 +22,6 @@ func (r *Raft) Mailbox() *node.Mailbox      { return r.box }
 func (r *Raft) Snapshots() *snapshots.Group { return r.loop.Snapshots }
 func (r *Raft) Stages() node.Stages         { return r.loop.stages }
 
-// SetDataFS makes [Open] and [OpenHost] look for [Config].Dir in a file system.
-func (c *Config) SetDataFS(fsys vfs.FS) { c.fs = fsys }
-
 // InitializeUnasked initializes a node without asking its peers, as if they could not be reached or
 // were initialized at the same moment.
 func (r *Raft) InitializeUnasked(ctx context.Context, m Membership) error {

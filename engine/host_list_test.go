@@ -12,7 +12,7 @@ func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	t.Parallel()
 	cfg := Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
 	disk := vfs.NewFault(vfs.OS{})
-	cfg.fs = disk
+	cfg.hidden.FS = disk
 	h, err := OpenHost(HostConfig{Config: cfg, Workers: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -314,7 +314,7 @@ func (l *loop) collect() Metrics {
 	if !m.LeaderHeard {
 		m.Absent = l.Member.Absent()
 	}
-	m.Snapshots.KeepIsSet = !l.cfg.keepsForMembers
+	m.Snapshots.KeepIsSet = !l.cfg.hidden.KeepsForMembers
 	m.Levels.Node = l.Member.Level(l.cfg.NodeID)
 	own := l.Member.Versions()
 	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: l.cfg.RuleVersionMax}

@@ -44,7 +44,7 @@ func (c *Config) storage(rules storage.Rules) storage.Config {
 			SegmentBytes: c.SegmentBytes, SpareBytes: c.SpareBytes, PreparedBytes: c.PreparedBytes,
 			RecentBytesMax: c.RecentBytesMax, RecentShared: rules.OnlyGroup == 0, Logger: c.logger(ComponentLog),
 		},
-		Log: c.Log, Simulation: wal.Simulation{FS: c.fs, Random: rand.Reader},
+		Log: c.Log, Simulation: wal.Simulation{FS: c.hidden.FS, Random: rand.Reader},
 		SnapshotDir: c.SnapshotDir, SnapshotFS: c.SnapshotFS, SnapshotLogger: c.logger(ComponentSnapshots),
 		Rules: rules, Now: time.Now,
 		Renumber: func(log *wal.Log, from GroupID) error { return c.target().Renumber(log, from) },
@@ -53,7 +53,7 @@ func (c *Config) storage(rules storage.Rules) storage.Config {
 
 // dataFS returns the file system of the data directory.
 func (c *Config) dataFS() vfs.FS {
-	files := storage.Config{WAL: wal.Config{Dir: c.Dir}, Simulation: wal.Simulation{FS: c.fs}}
+	files := storage.Config{WAL: wal.Config{Dir: c.Dir}, Simulation: wal.Simulation{FS: c.hidden.FS}}
 	return files.DataFS()
 }
 

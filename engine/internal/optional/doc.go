@@ -3,7 +3,7 @@
 // engine.TransportCounter.
 //
 // An interface here never gets another method, since a program's type that has only the present
-// ones would lose them. Add a new interface, and list it in engine/optional.go.
+// ones would lose them. Add a new interface, and list it in ../nearmiss/parts.go.
 //
 // A program's type may already have a method of the new name, for a purpose of its own. A new
 // interface therefore includes a method by which the program asks for it, such as OffersReports.

@@ -183,7 +183,7 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
 	case contract.SnapshotFailed:
 		k.failed = true
-		if !diskFault(e.Cause) && !errors.As(e.Err, new(*contract.DivergedError)) {
+		if !diskFault(e.Cause) && !errors.As(e.Cause, new(*contract.DivergedError)) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Cause)
 		}
 	case contract.SnapshotSendStarted:

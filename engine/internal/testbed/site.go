@@ -2,11 +2,11 @@ package testbed
 
 import (
 	"crypto/rand"
-	"reflect"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/internal/door"
 	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
@@ -72,7 +72,7 @@ func onDisk(disk *site.Disk, cfg engine.Config) engine.Config {
 	if cfg.Dir == "" && cfg.SnapshotDir != "" && cfg.SnapshotFS == nil {
 		cfg.SnapshotFS = files
 	}
-	setHidden(&cfg, "fs", files)
+	door.Of(&cfg).FS = files
 	return cfg
 }
 
@@ -83,14 +83,7 @@ func AdmitAll(cfg *engine.Config) { cfg.NoAdaptiveAdmission = true }
 // default, a test would have to write hundreds of megabytes to see a difference.
 func KeepOnlyForMembers(cfg *engine.Config) {
 	cfg.Keep = engine.LogKeep{Entries: -1}
-	setHidden(cfg, "keepsForMembers", true)
-}
-
-// setHidden sets a field that the engine has for tests. An exported setter would become part of its
-// API for good.
-func setHidden(cfg *engine.Config, name string, value any) {
-	field := reflect.ValueOf(cfg).Elem().FieldByName(name)
-	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(reflect.ValueOf(value))
+	door.Of(cfg).KeepsForMembers = true
 }
 
 // datedFiles adds the times of the real files to a modeled disk, for policies on a snapshot's age.

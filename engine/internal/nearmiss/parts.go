@@ -1,4 +1,4 @@
-package engine
+package nearmiss
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
@@ -16,8 +17,7 @@ import (
 
 // part is an interface that a program may implement in place of the engine's own log or transport.
 type part struct {
-	is        reflect.Type
-	component Component // under which a near miss is logged
+	is reflect.Type
 	// adapted lists the types that programs wrap in order to implement the interface, which these
 	// types don't implement themselves.
 	adapted []reflect.Type
@@ -29,37 +29,34 @@ type part struct {
 // These list every optional method that the engine looks for. A test compares them with the table
 // in package contract.
 var (
-	logPart = part{is: reflect.TypeFor[Log](), component: ComponentLog, adapted: walLogs, features: []feature{
+	logPart = part{is: reflect.TypeFor[contract.Log](), adapted: walLogs, features: []feature{
 		featureOf[optional.GroupLister]("groups that are not open are unknown, and a removal is not finished at the next start"),
 		featureOf[optional.GroupFinder]("a host searches the list of all groups to find one"),
 		featureOf[optional.DiskSharer]("log and snapshots make no room for each other, and LogBytesMax has no effect"),
 		featureOf[optional.Reclaimer]("damaged entries are not purged, nor are kept entries when a snapshot needs room"),
 		featureOf[optional.PurgeReporter]("on a host's full disk, groups that are not open give up fewer snapshots"),
 		featureOf[optional.DamageReporter]("a host's health does not show damage that no group is going to purge"),
-		featureOf[LogCounter]("the metrics have no counters of the log"),
+		featureOf[interface{ Stats() wal.Stats }]("the metrics have no counters of the log"),
 	}}
-	groupLogPart = part{is: reflect.TypeFor[GroupLog](), component: ComponentLog, features: []feature{
+	groupLogPart = part{is: reflect.TypeFor[contract.GroupLog](), features: []feature{
 		featureOf[optional.GroupCloser]("a host can't tell the log that a group is closed, so it may fail to open it again"),
 		featureOf[optional.Trimmer]("the frames of a burst stay in memory until the next write"),
 		featureOf[optional.Releaser]("frames that won't be read again stay in memory longer"),
 	}}
-	transportPart = part{is: reflect.TypeFor[Transport](), component: ComponentNetwork, features: []feature{
+	transportPart = part{is: reflect.TypeFor[contract.Transport](), features: []feature{
 		featureOf[optional.ConnectionReporter]("writes are forwarded to a leader that is down, which leaves their outcome unknown"),
 		featureOf[optional.AddressChecker]("addresses in a membership are not checked, and a node's missing one is not filled in"),
 		featureOf[optional.Locator]("the addresses of members that have moved are neither stored nor passed on"),
 		featureOf[optional.CertificateChecker]("engine/admin accepts no certificate as a credential"),
 		featureOf[optional.LivenessReporter]("a node counts as alive although its listener has failed"),
-		featureOf[TransportCounter]("the metrics have no counters of the transport"),
+		featureOf[interface{ Stats() netio.Stats }]("the metrics have no counters of the transport"),
 	}}
 )
 
 // optIn is the method by which a program asks for the features that list it.
 const optIn = "OffersReports()"
 
-// OffersReports implements [optional.LivenessReporter].
-func (located) OffersReports() {}
-
-// walLogs differ from a [Log] only in the type of Group's result.
+// walLogs differ from a [contract.Log] only in the type of Group's result.
 var walLogs = []reflect.Type{reflect.TypeFor[*wal.Log](), reflect.TypeFor[*wal.Memory]()}
 
 // featureOf describes an optional interface of a [part]. Programs can't import most of these
@@ -78,9 +75,18 @@ func featureOf[I any](without string) feature {
 	return f
 }
 
-// warnOfPart logs one line with all near misses of a log, a group's log or a transport. It
+// WarnOfLog logs the near misses of a program's own log.
+func WarnOfLog(value contract.Log, log *slog.Logger) { logPart.warn(value, log) }
+
+// WarnOfGroupLog logs those of a group's part of it.
+func WarnOfGroupLog(value contract.GroupLog, log *slog.Logger) { groupLogPart.warn(value, log) }
+
+// WarnOfTransport logs those of a program's own transport.
+func WarnOfTransport(value contract.Transport, log *slog.Logger) { transportPart.warn(value, log) }
+
+// warn logs one line with all near misses of a log, a group's log or a transport. It
 // refuses none, because the node works without every optional method.
-func (c *Config) warnOfPart(p part, value any) {
+func (p part) warn(value any, log *slog.Logger) {
 	if _, own := value.(*netio.TCP); own || value == nil {
 		return
 	}
@@ -105,11 +111,11 @@ func (c *Config) warnOfPart(p part, value any) {
 		}
 	}
 	if len(hidden) > 0 {
-		problems = append(problems, fmt.Sprintf("it hides %s of the %v that it wraps; the documentation of package engine "+
+		problems = append(problems, fmt.Sprintf("it hides %s of the %v that it wraps; the documentation of package contract "+
 			"says what is lost without each", strings.Join(hidden, ", "), hiddenIn))
 	}
 	if len(problems) > 0 {
-		c.logger(p.component).Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods",
+		log.Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods",
 			"type", t.String(), "error", strings.Join(problems, "; "))
 	}
 }
@@ -166,4 +172,10 @@ func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
 		}
 	}
 	return wrapped
+}
+
+// IsMemoryLog reports whether a log is a engine.MemoryLog, or wraps one and no write-ahead log.
+func IsMemoryLog(log contract.Log) bool {
+	wrapped := logPart.wrappedBy(reflect.ValueOf(log), wrapDepthMax)
+	return slices.Contains(wrapped, reflect.TypeFor[*wal.Memory]()) && !slices.Contains(wrapped, reflect.TypeFor[*wal.Log]())
 }

@@ -1,14 +1,16 @@
-package engine
+package nearmiss
 
 import (
 	"bytes"
 	"errors"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // Parts of state machines, with right and wrong methods.
@@ -28,19 +30,19 @@ type (
 	estimatesInt  struct{}
 )
 
-func (applies) Apply([]Entry, []Result) error    { return nil }
-func (takes) Snapshot() (SnapshotSource, error)  { return nil, nil }
-func (restores) Restore(io.Reader) error         { return nil }
-func (restoresFile) Restore(io.ReadCloser) error { return nil }
-func (knowsApplied) Applied() (LogID, error)     { return LogID{}, nil }
-func (countsApplied) Applied() int               { return 0 }
-func (neverFails) Applied() LogID                { return LogID{} }
-func (syncs) Sync() (LogID, error)               { return LogID{}, nil }
-func (syncsLikeAKV) Sync() error                 { return nil }
-func (*syncsByPoint) Sync() (LogID, error)       { return LogID{}, nil }
-func (ticksByTime) Tick(time.Time) error         { return nil }
-func (adoptsWithout) Adopt(io.Reader) error      { return nil }
-func (estimatesInt) EstimateStateBytes() int     { return 0 }
+func (applies) Apply([]codec.Entry, []contract.Result) error { return nil }
+func (takes) Snapshot() (contract.SnapshotSource, error)     { return nil, nil }
+func (restores) Restore(io.Reader) error                     { return nil }
+func (restoresFile) Restore(io.ReadCloser) error             { return nil }
+func (knowsApplied) Applied() (codec.LogID, error)           { return codec.LogID{}, nil }
+func (countsApplied) Applied() int                           { return 0 }
+func (neverFails) Applied() codec.LogID                      { return codec.LogID{} }
+func (syncs) Sync() (codec.LogID, error)                     { return codec.LogID{}, nil }
+func (syncsLikeAKV) Sync() error                             { return nil }
+func (*syncsByPoint) Sync() (codec.LogID, error)             { return codec.LogID{}, nil }
+func (ticksByTime) Tick(time.Time) error                     { return nil }
+func (adoptsWithout) Adopt(io.Reader) error                  { return nil }
+func (estimatesInt) EstimateStateBytes() int                 { return 0 }
 
 type (
 	inMemoryMachine struct {
@@ -102,12 +104,12 @@ type (
 	inBackground  struct{ onDiskMachine }
 	startsWrongly struct{ onDiskMachine }
 	startsOwnSync struct{ inMemoryMachine }
-	embedsOnDisk  struct{ OnDisk }
+	embedsOnDisk  struct{ contract.OnDisk }
 )
 
-func (inBackground) StartSync() (func() (LogID, error), error) { return nil, nil }
-func (startsWrongly) StartSync() func() error                  { return nil }
-func (startsOwnSync) StartSync()                               {}
+func (inBackground) StartSync() (func() (codec.LogID, error), error) { return nil, nil }
+func (startsWrongly) StartSync() func() error                        { return nil }
+func (startsOwnSync) StartSync()                                     {}
 
 // State machines that hide what they wrap. A database has all methods of OnDisk except Apply.
 type (
@@ -116,24 +118,24 @@ type (
 		applies
 		db *database
 	}
-	decorates    struct{ Snapshotter }
+	decorates    struct{ contract.Snapshotter }
 	ticks        struct{ applies }
 	ticksWrongly struct{ applies }
-	hidesTicks   struct{ StateMachine }
+	hidesTicks   struct{ contract.StateMachine }
 	ported       struct{ inMemoryMachine }
 )
 
-func (*database) Applied() (LogID, error) { return LogID{}, nil }
-func (*database) Sync() (LogID, error)    { return LogID{}, nil }
-func (ticks) Tick(Entry) error            { return nil }
-func (ticksWrongly) Tick(Entry)           {}
-func (ported) Applied() (uint64, error)   { return 0, nil }
-func (ported) Sync() error                { return nil }
+func (*database) Applied() (codec.LogID, error) { return codec.LogID{}, nil }
+func (*database) Sync() (codec.LogID, error)    { return codec.LogID{}, nil }
+func (ticks) Tick(codec.Entry) error            { return nil }
+func (ticksWrongly) Tick(codec.Entry)           {}
+func (ported) Applied() (uint64, error)         { return 0, nil }
+func (ported) Sync() error                      { return nil }
 
 func TestNearMisses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		sm              StateMachine
+		sm              contract.StateMachine
 		entryTime       time.Duration
 		refusal, warned string
 	}{
@@ -149,8 +151,8 @@ func TestNearMisses(t *testing.T) {
 		{sm: restoresWrongly{}, warned: "the log is never purged: Restore does not have the signature Restore(io.Reader) error"},
 		{sm: withoutSync{}, refusal: "there is no Sync() (engine.LogID, error)"},
 		{sm: withOwnMethods{}, entryTime: time.Second, warned: "Tick(engine.Entry) error"},
-		{sm: holdsDatabase{db: &database{}}, refusal: "it hides Applied() (engine.LogID, error) and Sync() (engine.LogID, error) of the *engine.database"},
-		{sm: &decorates{decorates{onDiskMachine{}}}, refusal: "of the engine.onDiskMachine that it wraps"},
+		{sm: holdsDatabase{db: &database{}}, refusal: "it hides Applied() (engine.LogID, error) and Sync() (engine.LogID, error) of the *nearmiss.database"},
+		{sm: &decorates{decorates{onDiskMachine{}}}, refusal: "of the nearmiss.onDiskMachine that it wraps"},
 		{sm: decorates{inMemoryMachine{}}},
 		{sm: ported{}, refusal: "Applied does not have the signature"},
 		{sm: ticks{}, entryTime: time.Second},
@@ -161,28 +163,17 @@ func TestNearMisses(t *testing.T) {
 		{sm: startsOwnSync{}},
 		{sm: embedsOnDisk{onDiskMachine{}}},
 		{sm: startsWrongly{}, warned: "writes wait for Sync at each snapshot: StartSync does not have the signature"},
-		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync() (func() (engine.LogID, error), error) of the engine.inBackground"},
+		{sm: &embedsOnDisk{inBackground{}}, warned: "it hides StartSync() (func() (engine.LogID, error), error) of the nearmiss.inBackground"},
 		{sm: adoptsWrongly{}, warned: "Adopt(io.Reader, engine.LogID) error"},
 		{sm: estimatesWrongly{}, warned: "EstimateStateBytes() int64"},
 	} {
 		var said bytes.Buffer
-		cfg := Config{Logger: slog.New(slog.NewTextHandler(&said, nil)), EntryTime: c.entryTime}
-		err := cfg.checkNearMisses(c.sm, true)
-		if errors.As(err, new(*ConfigError)) != (c.refusal != "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
+		err := CheckMachine(c.sm, c.entryTime, slog.New(slog.NewTextHandler(&said, nil)))
+		if errors.As(err, new(*contract.ConfigError)) != (c.refusal != "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%T: %v, want %q", c.sm, err, c.refusal)
 		}
 		if (said.Len() > 0) != (c.warned != "") || !strings.Contains(said.String(), c.warned) {
 			t.Errorf("%T: logged %q, want %q", c.sm, &said, c.warned)
 		}
-	}
-}
-
-// TestOpenRefusesANearMiss before it creates anything.
-func TestOpenRefusesANearMiss(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	_, err := Open(Config{NodeID: 1, ClusterID: "near", Dir: dir, Listen: "127.0.0.1:0"}, syncsWrongly{})
-	if files, _ := os.ReadDir(dir); !errors.As(err, new(*ConfigError)) || len(files) > 0 {
-		t.Errorf("%v, and %d files", err, len(files))
 	}
 }

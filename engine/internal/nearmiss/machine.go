@@ -1,17 +1,17 @@
-package engine
+package nearmiss
 
 import (
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/fault"
 )
-
-// A state machine gets a feature by implementing an interface, so one wrong signature turns the
-// feature off, and the compiler does not notice. This file finds such near misses in state
-// machines, and optional.go finds them in logs and transports.
 
 // feature is an interface that a state machine, a log or a transport may implement.
 type feature struct {
@@ -24,22 +24,22 @@ type feature struct {
 }
 
 var (
-	optionalSnapshots = feature{"Snapshotter", reflect.TypeFor[Snapshotter](),
+	optionalSnapshots = feature{"Snapshotter", reflect.TypeFor[contract.Snapshotter](),
 		[]string{"Snapshot() (engine.SnapshotSource, error)", "Restore(io.Reader) error"}, "the log is never purged"}
-	optionalDisk = feature{"OnDisk", reflect.TypeFor[OnDisk](),
+	optionalDisk = feature{"OnDisk", reflect.TypeFor[contract.OnDisk](),
 		[]string{"Applied() (engine.LogID, error)", "Sync() (engine.LogID, error)"},
 		"entries are applied again at each start"}
-	optionalAdopt = feature{"Adopter", reflect.TypeFor[Adopter](),
+	optionalAdopt = feature{"Adopter", reflect.TypeFor[contract.Adopter](),
 		[]string{"Adopt(io.Reader, engine.LogID) error"}, "no export can be imported or restored"}
-	optionalBackground = feature{"BackgroundSyncer", reflect.TypeFor[BackgroundSyncer](),
+	optionalBackground = feature{"BackgroundSyncer", reflect.TypeFor[contract.BackgroundSyncer](),
 		[]string{"StartSync() (func() (engine.LogID, error), error)"}, "writes wait for Sync at each snapshot"}
-	optionalSize = feature{"SizeEstimator", reflect.TypeFor[SizeEstimator](),
+	optionalSize = feature{"SizeEstimator", reflect.TypeFor[contract.SizeEstimator](),
 		[]string{"EstimateStateBytes() int64"}, "a node that reboots may need a snapshot"}
-	optionalCheck = feature{"StateChecker", reflect.TypeFor[StateChecker](),
+	optionalCheck = feature{"StateChecker", reflect.TypeFor[contract.StateChecker](),
 		[]string{"CheckState(io.Reader) error"}, "it is not asked before a restore"}
-	optionalVersions = feature{"Versioned", reflect.TypeFor[Versioned](),
+	optionalVersions = feature{"Versioned", reflect.TypeFor[contract.Versioned](),
 		[]string{"RuleVersions() (engine.RuleVersion, engine.RuleVersion)"}, "its new rules never take effect"}
-	optionalTicks = feature{"Ticker", reflect.TypeFor[Ticker](),
+	optionalTicks = feature{"Ticker", reflect.TypeFor[contract.Ticker](),
 		[]string{"Tick(engine.Entry) error"}, "it gets no ticks"}
 )
 
@@ -107,10 +107,10 @@ func joinMisses(misses []nearMiss) string {
 	return strings.Join(texts, ". Also, ")
 }
 
-// checkNearMisses refuses a state machine that is clearly meant to be OnDisk or a Ticker but is
-// not, since its state would be wrong. Other near misses only cause a warning, if warns is set,
-// because the methods may serve other purposes.
-func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
+// CheckMachine refuses a state machine that is clearly meant to be OnDisk, Versioned or a Ticker
+// but is not, since its state would be wrong. Other near misses only cause a warning, because the
+// methods may serve other purposes. entryTime is Config.EntryTime.
+func CheckMachine(sm contract.StateMachine, entryTime time.Duration, log *slog.Logger) error {
 	if sm == nil {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 	if miss := hiddenBy(sm, optionalDisk); len(miss.problems) > 0 {
 		return fault.Config("StateMachine", t.String(), fmt.Sprintf("one that embeds what it wraps, or forwards its methods; %v", miss))
 	}
-	if miss := missedTicks(sm); len(miss.problems) > 0 && c.EntryTime != 0 {
+	if miss := missedTicks(sm); len(miss.problems) > 0 && entryTime != 0 {
 		return fault.Config("StateMachine", t.String(), fmt.Sprintf("a Ticker, since EntryTime is set; %v", miss))
 	}
 	versions := optionalVersions.missedBy(t)
@@ -134,7 +134,7 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 	}
 	var misses []nearMiss
 	for _, o := range []feature{optionalSnapshots, optionalAdopt, optionalCheck, optionalTicks} {
-		if miss := o.missedBy(t); miss.suspicious(c) {
+		if miss := o.missedBy(t); miss.suspicious(entryTime) {
 			misses = append(misses, miss)
 		}
 	}
@@ -144,8 +144,8 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 	if miss := missedBackgroundSync(sm); len(miss.problems) > 0 {
 		misses = append(misses, miss)
 	}
-	if len(misses) > 0 && warns {
-		c.logger(ComponentStateMachine).Warn("the state machine nearly implements an interface of package engine",
+	if len(misses) > 0 {
+		log.Warn("the state machine nearly implements an interface of package engine",
 			"state_machine", t.String(), "error", joinMisses(misses))
 	}
 	return nil
@@ -154,7 +154,7 @@ func (c *Config) checkNearMisses(sm StateMachine, warns bool) error {
 // missedBackgroundSync returns how an OnDisk state machine gets StartSync wrong, or hides the
 // StartSync of a state machine that it wraps. It reports nothing for other state machines, which
 // may use the name for their own purposes.
-func missedBackgroundSync(sm StateMachine) nearMiss {
+func missedBackgroundSync(sm contract.StateMachine) nearMiss {
 	t := reflect.TypeOf(sm)
 	if !t.Implements(optionalDisk.is) || t.Implements(optionalBackground.is) {
 		return nearMiss{}
@@ -165,12 +165,12 @@ func missedBackgroundSync(sm StateMachine) nearMiss {
 	return hiddenBy(sm, optionalBackground)
 }
 
-// missedTicks returns how a state machine gets a Tick that takes an [Entry] wrong, or hides that of
-// a state machine that it wraps. A Tick without an Entry may serve another purpose.
-func missedTicks(sm StateMachine) nearMiss {
+// missedTicks returns how a state machine gets a Tick that takes an [codec.Entry] wrong, or hides
+// that of a state machine that it wraps. A Tick without an Entry may serve another purpose.
+func missedTicks(sm contract.StateMachine) nearMiss {
 	t := reflect.TypeOf(sm)
 	for _, receiver := range []reflect.Type{t, reflect.PointerTo(t)} {
-		if tick, has := signatures(receiver)["Tick"]; has && slices.Contains(slices.Collect(tick.Ins()), reflect.TypeFor[Entry]()) {
+		if tick, has := signatures(receiver)["Tick"]; has && slices.Contains(slices.Collect(tick.Ins()), reflect.TypeFor[codec.Entry]()) {
 			return optionalTicks.missedBy(t)
 		}
 	}
@@ -179,12 +179,12 @@ func missedTicks(sm StateMachine) nearMiss {
 
 // hiddenBy returns how a state machine lacks a feature of a value that it wraps. That value need
 // not be a state machine itself: a database can have all methods of OnDisk except Apply.
-func hiddenBy(sm StateMachine, f feature) nearMiss {
+func hiddenBy(sm contract.StateMachine, f feature) nearMiss {
 	miss := nearMiss{feature: f}
 	if reflect.TypeOf(sm).Implements(f.is) {
 		return miss
 	}
-	machines := part{is: reflect.TypeFor[StateMachine](), also: f.declaredBy}
+	machines := part{is: reflect.TypeFor[contract.StateMachine](), also: f.declaredBy}
 	wrapped := machines.wrappedBy(reflect.ValueOf(sm), wrapDepthMax)
 	if i := slices.IndexFunc(wrapped, f.declaredBy); i >= 0 {
 		miss.problems = []string{fmt.Sprintf("it hides %s of the %v that it wraps", strings.Join(f.methods, " and "), wrapped[i])}
@@ -203,6 +203,6 @@ func (o feature) declaredBy(t reflect.Type) bool {
 
 // suspicious reports whether the methods are probably meant for the interface. A Tick is common in
 // programs that don't mean to implement one.
-func (m nearMiss) suspicious(c *Config) bool {
-	return m.named > 0 && (m.is != optionalTicks.is || c.EntryTime != 0)
+func (m nearMiss) suspicious(entryTime time.Duration) bool {
+	return m.named > 0 && (m.is != optionalTicks.is || entryTime != 0)
 }
