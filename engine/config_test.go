@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal/vfs"
 )
@@ -260,11 +261,11 @@ func TestConsensusConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := consensus.Config{
-		Node: 7, Group: theGroup, ElectionTimeoutMin: time.Second, ElectionTimeoutMax: 2 * time.Second, HeartbeatInterval: 50 * time.Millisecond,
+		Node: 7, Group: live.LoneGroup, ElectionTimeoutMin: time.Second, ElectionTimeoutMax: 2 * time.Second, HeartbeatInterval: 50 * time.Millisecond,
 		WindowBytesMax: 16 << 20, WindowFramesMax: 1024, WindowInBytes: true, DiskStallTimeout: 5 * time.Second, RestoreLeader: true, Seed: 3,
 	}
-	got := cfg.consensus(theGroup)
-	if again := cfg.consensus(theGroup); got.Life == again.Life {
+	got := cfg.consensus(live.LoneGroup)
+	if again := cfg.consensus(live.LoneGroup); got.Life == again.Life {
 		t.Errorf("two lives are both named %d", got.Life)
 	}
 	if age := time.Since(time.UnixMilli(got.StartMillis)); age < 0 || age > time.Hour || got.TermStep < 1 || got.TermStep > consensus.TermStepMax {
@@ -277,7 +278,7 @@ func TestConsensusConfig(t *testing.T) {
 	cfg.Switches = Switches{NoElections: true, NoHeartbeats: true, NoPreVote: true}
 	want.DiskStallTimeout, want.RestoreLeader, want.AllowLogReversion, want.Switches = 0, false, true, cfg.Switches
 	cfg.LeaseReads, cfg.ClockDriftMax, want.LeaseReads, want.ClockDriftMax = true, 7, true, 7
-	got = cfg.consensus(theGroup)
+	got = cfg.consensus(live.LoneGroup)
 	if got.Life, got.StartMillis, got.TermStep = 0, 0, 0; got != want {
 		t.Errorf("with everything changed %+v, want %+v", got, want)
 	}

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/replica"
 )
 
@@ -16,7 +17,7 @@ import (
 // Errors: a [NotLeaderError]; the context's error; one that wraps [ErrStopped]. After an
 // [UnknownError] the time may have advanced, and the call can be retried.
 func (r *Raft) TrustClock(ctx context.Context) (LogID, error) {
-	c := newCaller("the time to be committed")
-	id, err := r.request(ctx, c, replica.TrustClock{Caller: c})
-	return id, r.logCall("TrustClock", err, "entry", id)
+	c := live.NewCaller("the time to be committed")
+	id, err := r.live.Request(ctx, c, replica.TrustClock{Caller: c})
+	return id, r.live.LogCall("TrustClock", err, "entry", id)
 }

@@ -2,16 +2,11 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"iter"
-	"slices"
-	"sync/atomic"
-	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/event"
-	"github.com/millrace/millrace/internal/fault"
 )
 
 // Role is a node's current role.
@@ -119,7 +114,7 @@ type GroupEvents struct{ stream *event.Stream[GroupEvent] }
 // number of those, or else the oldest of all. The node never waits for a reader. Close the stream
 // after use. It returns an [ArgumentError] for an unknown kind.
 func (r *Raft) Events(kinds ...EventKind) (*EventStream, error) {
-	s, err := r.events.subscribe(eventsMax, kinds)
+	s, err := r.live.Events.Subscribe(eventsMax, kinds)
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +126,7 @@ func (r *Raft) Events(kinds ...EventKind) (*EventStream, error) {
 // Connection events are reported for each group that uses the connection, except that a refused
 // connection is reported once.
 func (h *Host) Events(kinds ...EventKind) (*GroupEvents, error) {
-	s, err := h.events.subscribe(hostEventsMax, kinds)
+	s, err := h.live.Events.Subscribe(hostEventsMax, kinds)
 	if err != nil {
 		return nil, err
 	}
@@ -165,47 +160,3 @@ func (s *EventStream) Close() { s.stream.Close() }
 
 // Close ends the subscription, and all calls that wait for its next event.
 func (s *GroupEvents) Close() { s.stream.Close() }
-
-// eventHub distributes the events of a node, or of all groups on a host.
-type eventHub struct {
-	event.Hub[GroupEvent]
-	group GroupID
-	// host is the hub of the group's host, which gets the events too. It is nil without a host.
-	host *eventHub
-	// counts has the number of events of each kind.
-	counts [contract.EventKindEnd]atomic.Uint64
-	// latest has the Unix time in nanoseconds of the latest event of each kind, or 0 for none.
-	latest [contract.EventKindEnd]atomic.Int64
-}
-
-func (h *eventHub) subscribe(queueMax int, kinds []EventKind) (*event.Stream[GroupEvent], error) {
-	for _, k := range kinds {
-		if k >= contract.EventKindEnd {
-			return nil, fault.Argument("Events", k, fmt.Sprintf("a kind below %d", contract.EventKindEnd))
-		}
-	}
-	kinds = slices.Clone(kinds)
-	wanted := func(e GroupEvent) bool { return len(kinds) == 0 || slices.Contains(kinds, e.Kind()) }
-	refused := func(e GroupEvent) bool { return e.Kind() == EventPeerRefused }
-	return h.Subscribe(queueMax, wanted, refused), nil
-}
-
-// emit passes an event to all streams that want it, those of the host included. Any goroutine of
-// the node may call it.
-func (h *eventHub) emit(e Event) {
-	now := time.Now().UnixNano()
-	for to := h; to != nil; to = to.host {
-		to.latest[e.Kind()].Store(now)
-		to.counts[e.Kind()].Add(1)
-		to.Emit(GroupEvent{Group: h.group, Event: e})
-	}
-}
-
-// counted returns how many events there were of each kind.
-func (h *eventHub) counted() map[EventKind]uint64 {
-	all := make(map[EventKind]uint64, contract.EventKindEnd)
-	for kind := range contract.EventKindEnd {
-		all[kind] = h.counts[kind].Load()
-	}
-	return all
-}

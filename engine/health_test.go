@@ -26,9 +26,9 @@ func TestHealthBeforeASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = r.Inspect(t.Context(), func(v *View) {
-		v.l.Member.Status().WantsSnapshot = true
-		defer func() { v.l.Member.Status().WantsSnapshot = false }()
-		if err := v.l.obstacle(); !errors.Is(err, ErrNoState) || !strings.Contains(err.Error(), "waits for a snapshot") {
+		v.r.live.Loop.Member.Status().WantsSnapshot = true
+		defer func() { v.r.live.Loop.Member.Status().WantsSnapshot = false }()
+		if err := v.r.obstacle(v.r.live.Loop); !errors.Is(err, ErrNoState) || !strings.Contains(err.Error(), "waits for a snapshot") {
 			t.Errorf("a node that waits for a snapshot: %v", err)
 		}
 	})
@@ -69,7 +69,7 @@ func TestHostIsReadyWithoutALostGroup(t *testing.T) {
 	if err := ready(); err == nil || !strings.Contains(err.Error(), "1 of 3 groups are not ready, such as group 3") {
 		t.Errorf("one group has no quorum: ready says %v, want its name", err)
 	}
-	lost.hosted.opened = time.Now().Add(-quorumAwaited)
+	lost.live.Hosted.Opened = time.Now().Add(-quorumAwaited)
 	if err := ready(); err != nil {
 		t.Errorf("it still has none after a while: %v", err)
 	}

@@ -4,13 +4,14 @@ import (
 	"context"
 	"reflect"
 
+	"github.com/millrace/millrace/engine/internal/client"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/internal/share"
 )
 
 // Budgets returns a group's parts of its host's limits by name, including any that are added later.
 func (r *Raft) Budgets() map[string]*share.Part {
-	parts, v := map[string]*share.Part{}, reflect.ValueOf(r.parts)
+	parts, v := map[string]*share.Part{}, reflect.ValueOf(r.live.Parts)
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		if part, ok := v.FieldByIndex(f.Index).Interface().(*share.Part); ok {
 			parts[f.Name] = part
@@ -21,29 +22,26 @@ func (r *Raft) Budgets() map[string]*share.Part {
 
 // Uncommitted returns what the transport learns about a peer.
 func (r *Raft) Uncommitted(ctx context.Context, peer NodeID) map[GroupID]Index {
-	return r.owner.uncommitted(ctx, peer)
+	return r.live.Owner.Uncommitted(ctx, peer)
 }
 
 // Yielding returns what the loop would yield for, and whether it has ever yielded. It must run in
 // the loop.
 func (r *Raft) Yielding() (waiting host.Proposals, hasYielded bool) {
-	return r.loop.Proposals(), !reflect.ValueOf(r.loop.yielder).IsZero()
+	return r.live.Loop.Proposals(), !reflect.ValueOf(r.live.Loop.Yielder).IsZero()
 }
 
 // ConfirmsRemoval reports whether this node would tell a former member that it was removed.
 func (r *Raft) ConfirmsRemoval(ctx context.Context, id NodeID) bool {
-	return r.confirmRemoval(ctx, id, Node{}).Removed
+	return r.live.ConfirmRemoval(ctx, id, Node{}).Removed
 }
 
 // RecoverResult looks for a result that this node has yet to drop, as a pool's call does.
 func (r *Raft) RecoverResult(ctx context.Context) {
-	s := pooledSession{Session: Session{raft: r}, pool: NewSessionPool(r), results: []callResult{{serial: 1}}, listed: true}
-	s.recoverResult(ctx, 1)
+	client.CatchUp(ctx, &r.live)
 }
 
 // MeanResultBytes returns the size of results by which the pool limits its calls.
 func (p *SessionPool) MeanResultBytes() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.limit.resultBytes
+	return p.pool.ResultBytes()
 }

@@ -8,8 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/host"
@@ -29,14 +27,14 @@ type GroupStatus struct {
 // custom log, it may return only the open ones.
 func (h *Host) Groups() (all []GroupStatus) {
 	open := map[GroupID]bool{}
-	for _, r := range h.open() {
-		open[r.group] = true
-		all = append(all, GroupStatus{Group: r.group, Open: true})
+	for _, srv := range h.live.Open() {
+		open[srv.Group] = true
+		all = append(all, GroupStatus{Group: srv.Group, Open: true})
 	}
-	logged, _ := host.Groups(h.log)
+	logged, _ := host.Groups(h.live.Log)
 	for _, id := range logged {
 		if !open[id] {
-			_, removed := host.Has(h.log, id)
+			_, removed := host.Has(h.live.Log, id)
 			all = append(all, GroupStatus{Group: id, Removed: removed})
 		}
 	}
@@ -49,18 +47,18 @@ func (h *Host) Groups() (all []GroupStatus) {
 func (h *Host) IsRemoved(group GroupID) bool {
 	// The log can't tell for an open member, which may have stored a vote.
 	if r, open := h.Group(group); open {
-		return r.wasRemoved && r.publishedStatus.Load().Membership == nil
+		return r.live.WasRemoved && r.live.Status().Membership == nil
 	}
-	return h.removed(group)
+	return h.live.Removed(group)
 }
 
 // Group returns this host's member of a group, which [Host.Open] has returned, and whether the
 // group is open.
 func (h *Host) Group(group GroupID) (member *Raft, open bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	member = h.groups[group]
-	return member, member != nil
+	if srv := h.live.Member(group); srv != nil {
+		return raftOf(srv), true
+	}
+	return nil, false
 }
 
 // Remove closes this host's member of a group, and deletes its log and snapshots. First remove the
@@ -141,7 +139,7 @@ func (r *Raft) Dissolve(ctx context.Context) error {
 
 func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 	r, _ := h.Group(group)
-	logged, removed := host.Has(h.log, group)
+	logged, removed := host.Has(h.live.Log, group)
 	hasData := logged && !removed
 	if r == nil && !hasData {
 		return fault.Argument("Host.Remove", fmt.Sprintf("group %d, which this host does not have", group),
@@ -155,29 +153,16 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 			return err
 		}
 	}
-	if err := h.reserve(group); err != nil {
+	if err := h.live.Reserve(group); err != nil {
 		return err
 	}
-	defer h.release(group, nil)
+	defer h.live.Release(group, nil)
 	if r == nil && !abandon {
 		if err := h.awaitClosedLeft(ctx, group); err != nil {
 			return err
 		}
 	}
-	// The JOIN file goes first. Beside an empty log it would say that the host was added, and keep
-	// it from joining again.
-	err := h.settings.forgetJoin(group)
-	if err == nil {
-		err = host.Remove(h.log, h.registry, group, h.fail)
-	}
-	if err != nil {
-		return fmt.Errorf("remove group %d: %w", group, err)
-	}
-	h.registry.Forget(group)
-	h.noteFit(group, nil)
-	// The snapshots go last, once the removal is durable. Otherwise a crash could leave the group
-	// with a purged log and no state. If the crash comes now, the next start deletes them.
-	return h.storage.Removed(group)
+	return h.live.Delete(group)
 }
 
 // FinishRemoval deletes any snapshots that [Host.Remove] or [Host.Abandon] had to leave, and
@@ -187,14 +172,14 @@ func (h *Host) remove(ctx context.Context, group GroupID, abandon bool) error {
 // [ErrStopped]; an I/O error.
 func (h *Host) FinishRemoval(group GroupID) error {
 	// The group must not return meanwhile, or it could lose its new snapshots.
-	if err := h.reserve(group); err != nil {
+	if err := h.live.Reserve(group); err != nil {
 		return err
 	}
-	defer h.release(group, nil)
-	if _, removed := host.Has(h.log, group); !removed {
+	defer h.live.Release(group, nil)
+	if _, removed := host.Has(h.live.Log, group); !removed {
 		return fault.Argument("Host.FinishRemoval", fmt.Sprintf("group %d", group), "one of Host.Groups that is removed")
 	}
-	return h.storage.Removed(group)
+	return h.live.Storage.Removed(group)
 }
 
 // endFor closes a member that is about to be removed or abandoned.
@@ -226,7 +211,7 @@ func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	// Goroutine: ends the wait when the host closes; returns at once.
-	stop := context.AfterFunc(h.running, func() { cancel(h.stopped()) })
+	stop := context.AfterFunc(h.live.Running, func() { cancel(h.live.StoppedErr()) })
 	defer stop()
 	waitErr := r.awaitLeft(ctx)
 	closeErr := r.Close()
@@ -247,7 +232,7 @@ func (r *Raft) awaitLeft(ctx context.Context) error {
 	// A failed wait doesn't matter if the host has left: a removed member's read fails too.
 	err := r.checkLeft()
 	if err != nil && waitErr != nil {
-		err = fmt.Errorf("remove group %d: %w", r.group, waitErr)
+		err = fmt.Errorf("remove group %d: %w", r.live.Group, waitErr)
 	}
 	return err
 }
@@ -278,9 +263,7 @@ func (h *Host) openIdle(group GroupID, witness bool) (*Raft, error) {
 	if !witness {
 		sm = idleState{}
 	}
-	at := h.seat(group)
-	at.idle = true
-	return h.start(cfg, sm, at)
+	return h.start(group, cfg, sm, nil)
 }
 
 // idleState stands for the state machine of a member that applies nothing. It is never called.
@@ -295,7 +278,7 @@ func (idleState) Restore(io.Reader) error           { return errIdle }
 // checkLeft returns an error if this host may still be a member of the group. Once it has left,
 // no committed entry depends on its copy.
 func (r *Raft) checkLeft() error {
-	now := r.publishedStatus.Load()
+	now := r.live.Status()
 	member := now.Has(r.cfg.NodeID)
 	removed := now.Removed
 	switch {
@@ -312,7 +295,7 @@ func (r *Raft) checkLeft() error {
 		// members have left too.
 		return nil
 	}
-	return fault.Argument("Host.Remove", fmt.Sprintf("group %d, of which this host is a member", r.group),
+	return fault.Argument("Host.Remove", fmt.Sprintf("group %d, of which this host is a member", r.live.Group),
 		"one whose membership no longer has it")
 }
 
@@ -322,103 +305,5 @@ func (r *Raft) checkLeft() error {
 // is not lower than this host's. Call it on each host after a restart. Failed transfers are
 // skipped, and the error describes the last one.
 func (h *Host) SpreadLeaders(ctx context.Context) (moved int, err error) {
-	s := h.countLeaders()
-	slices.SortFunc(s.mine, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
-	groups := make(chan *Raft, len(s.mine))
-	for _, r := range s.mine {
-		groups <- r
-	}
-	close(groups)
-	var transfers sync.WaitGroup
-	for range transfersAtOnce {
-		// Goroutine: transfers one leadership after another; awaited below.
-		transfers.Go(func() {
-			for r := range groups {
-				if ctx.Err() != nil {
-					return
-				}
-				s.spread(ctx, r)
-			}
-		})
-	}
-	transfers.Wait()
-	if ctx.Err() != nil && s.err == nil {
-		s.err = pipeline.EndedWaiting(ctx, "leaderships to be transferred")
-	}
-	return s.moved, s.err
-}
-
-// transfersAtOnce is how many leaderships are transferred at the same time. Each takes a round trip
-// or two.
-const transfersAtOnce = 8
-
-// leaders says how many groups each node leads, if the transfers under way succeed. Every transfer
-// that a host makes of its own accord goes to the node with the fewest.
-type leaders struct {
-	self NodeID
-	mine []*Raft // groups that this host leads
-
-	// mu guards the fields below, which the transfers share.
-	mu    sync.Mutex
-	leads map[NodeID]int
-	moved int
-	err   error // of the last transfer that failed
-}
-
-func (h *Host) countLeaders() *leaders {
-	s := &leaders{self: h.cfg.NodeID, leads: map[NodeID]int{}}
-	for _, r := range h.open() {
-		if leader, known := r.Leader(); known {
-			s.leads[leader.ID]++
-		}
-		if r.publishedStatus.Load().Leads {
-			s.mine = append(s.mine, r)
-		}
-	}
-	return s
-}
-
-// assign moves one leadership in the counts from this host to the candidate that leads the fewest
-// groups, and returns that candidate. It returns 0, and changes nothing, unless this host leads at
-// least gapMin groups more.
-func (s *leaders) assign(candidates []NodeID, gapMin int) NodeID {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	next := slices.MinFunc(candidates, func(a, b NodeID) int { return cmp.Compare(s.leads[a], s.leads[b]) })
-	if s.leads[s.self]-s.leads[next] < gapMin {
-		return 0
-	}
-	s.leads[s.self]--
-	s.leads[next]++
-	return next
-}
-
-// spread transfers the leadership of a group, unless no other voter leads at least two fewer.
-func (s *leaders) spread(ctx context.Context, r *Raft) {
-	var target atomic.Uint64
-	err := r.transfer(ctx, 0, func(candidates []NodeID) NodeID {
-		m := r.publishedStatus.Load().Membership
-		self, _ := m.Node(s.self)
-		// A voter with a lower priority would give the leadership back.
-		if best, _ := m.Node(candidates[0]); best.Priority < self.Priority {
-			return 0
-		}
-		// With a gap of one, the two hosts would only swap their counts.
-		const gapMin = 2
-		next := s.assign(candidates, gapMin)
-		target.Store(uint64(next))
-		return next
-	})
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch to := NodeID(target.Load()); {
-	case err != nil:
-		s.err = fmt.Errorf("group %d: %w", r.group, err)
-		if to != 0 {
-			s.leads[s.self]++
-			s.leads[to]--
-		}
-	case to != 0:
-		s.moved++
-	}
+	return h.live.SpreadLeaders(ctx)
 }

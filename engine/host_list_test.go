@@ -36,7 +36,7 @@ func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	for range 2 { // the only worker takes members in order
 		listed.Metrics()
 	}
-	if rounds := waiting.work().Rounds; rounds != 0 {
+	if rounds := waiting.live.Work().Rounds; rounds != 0 {
 		t.Errorf("group 2 had %d rounds before its file was durable", rounds)
 	}
 	close(release)

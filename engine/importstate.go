@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/brief"
@@ -50,7 +51,7 @@ const importIndexMax Index = 1 << 61
 func ImportState(cfg Config, sm StateMachine, state io.Reader, at Index, address string) error {
 	s := GroupState{StateMachine: sm, State: state, At: at}
 	if _, exported := state.(*Exported); !exported {
-		s.Group = theGroup
+		s.Group = live.LoneGroup
 	}
 	return ImportHostStates(HostConfig{Config: cfg}, address, s)
 }
@@ -110,10 +111,10 @@ func (c Config) importStates(address string, states []GroupState) error {
 	}
 	member := codec.Node{ID: c.NodeID, Address: address}
 	m := NewMembership(member)
-	if err := c.prepareFirst(&m); err != nil {
+	if err := live.PrepareFirst(&m, c.NodeID, c.ProtocolLevel); err != nil {
 		return err
 	}
-	if err := checkAddresses(c.futureTransport(), nil, &m); err != nil {
+	if err := live.CheckAddresses(c.futureTransport(), nil, &m); err != nil {
 		return err
 	}
 	files := vfs.NewOwned(c.Dir, c.logger(ComponentLog))
@@ -144,9 +145,9 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 			s.Level = snapshots.InheritedLevel(&base.Membership.Membership)
 		}
 	}
-	if s.Group == 0 || s.Group > groupMax {
+	if s.Group == 0 || s.Group > live.GroupMax {
 		return s, fault.Argument("ImportHostStates", fmt.Sprint("group ", s.Group),
-			fmt.Sprint("1 to ", groupMax, ", since only an export names its group"))
+			fmt.Sprint("1 to ", live.GroupMax, ", since only an export names its group"))
 	}
 	// A warning about a near miss may explain the error below. Otherwise Open gives it later.
 	warns := !isSnapshotter

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/pipeline"
@@ -16,7 +17,7 @@ import (
 // been silent for too long; see [Raft.WaitLeader]. The address is the one in the membership,
 // whatever [Config].PeerAddress returns, and empty until this node knows the membership.
 func (r *Raft) Leader() (Node, bool) {
-	n := r.publishedStatus.Load().Leader
+	n := r.live.Status().Leader
 	return n, n.ID != 0
 }
 
@@ -29,7 +30,7 @@ func (r *Raft) Leader() (Node, bool) {
 // succeed, a [RemovedError], an [OtherClusterError], or an [IncarnationError] for this node itself.
 func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 	for {
-		now := r.publishedStatus.Load()
+		now := r.live.Status()
 		if err := now.RemovedOrExcluded(); err != nil {
 			return codec.Node{}, err
 		}
@@ -37,21 +38,13 @@ func (r *Raft) WaitLeader(ctx context.Context) (Node, error) {
 			return n, nil
 		}
 		select {
-		case <-now.changed:
+		case <-now.Changed:
 		case <-ctx.Done():
 			return codec.Node{}, pipeline.EndedWaiting(ctx, now.Awaits())
-		case <-r.stopped:
-			return codec.Node{}, r.stoppedErr()
+		case <-r.live.Stopped:
+			return codec.Node{}, r.live.StoppedErr()
 		}
 	}
-}
-
-// notLeader returns the error for a proposal on a node that doesn't lead.
-func (r *Raft) notLeader() error {
-	if err := r.intake.Err(); err != nil { // the node is closing, or has ended
-		return err
-	}
-	return r.publishedStatus.Load().NotLeading()
 }
 
 // Switches are parts of the protocol that can be turned off while a node runs. The zero value has
@@ -61,8 +54,8 @@ type Switches = consensus.Switches
 // SetSwitches replaces the current switches, which [Metrics] shows. A node whose elections are
 // switched on again first waits for a new election timeout. Errors wrap [ErrStopped].
 func (r *Raft) SetSwitches(s Switches) error {
-	err := r.command(consensus.Input{Kind: consensus.InputSwitch, Switches: s})
-	return r.logCall("SetSwitches", err, "switches", fmt.Sprintf("%+v", s))
+	err := r.live.Command(consensus.Input{Kind: consensus.InputSwitch, Switches: s})
+	return r.live.LogCall("SetSwitches", err, "switches", fmt.Sprintf("%+v", s))
 }
 
 // ForgetLeader makes a follower grant votes immediately, even though it has recently heard from its
@@ -70,7 +63,7 @@ func (r *Raft) SetSwitches(s Switches) error {
 // as it hears from it. A follower forgets its leader automatically when the leader's process ends.
 // Errors: [ErrNoLeaderToForget]; [ErrLeaseReads]; one that wraps [ErrStopped].
 func (r *Raft) ForgetLeader() error {
-	return r.logCall("ForgetLeader", r.command(consensus.Input{Kind: consensus.InputForgetLeader}))
+	return r.live.LogCall("ForgetLeader", r.live.Command(consensus.Input{Kind: consensus.InputForgetLeader}))
 }
 
 // Trigger starts actions that a node otherwise takes automatically.
@@ -85,13 +78,13 @@ func (r *Raft) Trigger() Trigger { return Trigger{r} }
 // the election has begun; [Raft.WaitLeader] returns the winner.
 // Errors: one that wraps [ErrMayNotCampaign] or [ErrStopped].
 func (t Trigger) Elect() error {
-	return t.r.logCall("Trigger.Elect", t.r.command(consensus.Input{Kind: consensus.InputElect}))
+	return t.r.live.LogCall("Trigger.Elect", t.r.live.Command(consensus.Input{Kind: consensus.InputElect}))
 }
 
 // Heartbeat makes the leader send heartbeats to all peers, even if heartbeats are switched off.
 // Errors: [NotLeaderError]; one that wraps [ErrStopped].
 func (t Trigger) Heartbeat() error {
-	return t.r.command(consensus.Input{Kind: consensus.InputHeartbeat})
+	return t.r.live.Command(consensus.Input{Kind: consensus.InputHeartbeat})
 }
 
 // AllowReversion allows the leader, once, to resume replication to a peer whose log lost
@@ -102,8 +95,8 @@ func (t Trigger) Heartbeat() error {
 // Entries that were committed with its copies may be lost. Errors: [NotLeaderError]; one that
 // wraps [ErrNotMember] or [ErrStopped].
 func (t Trigger) AllowReversion(peer NodeID) error {
-	err := t.r.command(consensus.Input{Kind: consensus.InputAllowReversion, Peer: peer})
-	return t.r.logCall("Trigger.AllowReversion", err, "peer", peer)
+	err := t.r.live.Command(consensus.Input{Kind: consensus.InputAllowReversion, Peer: peer})
+	return t.r.live.LogCall("Trigger.AllowReversion", err, "peer", peer)
 }
 
 // TransferLeadership makes another voter the leader, or the best one if target is 0, and returns
@@ -125,16 +118,7 @@ func (t Trigger) AllowReversion(peer NodeID) error {
 // [ErrTransferInProgress], [ErrLeaderLeaves] or [ErrStopped]; the context's error, if the context
 // ended before the call. Any other error is a [TransferError].
 func (r *Raft) TransferLeadership(ctx context.Context, target NodeID) error {
-	return r.transfer(ctx, target, nil)
-}
-
-func (r *Raft) transfer(ctx context.Context, target NodeID, choose replica.Choice) error {
-	c := newCaller("the leadership to be transferred")
-	noLeader := &ContextError{Err: context.DeadlineExceeded, Cause: context.DeadlineExceeded, What: c.what}
-	_, err := r.request(ctx, c, replica.Transfer{
-		Caller: c, Target: target, Choose: choose, Timeout: timeLeft(ctx), NoLeader: noLeader,
-	})
-	return r.logCall("TransferLeadership", err, "peer", target)
+	return r.live.Transfer(ctx, target, nil)
 }
 
 // OnLeader runs a part of the program only while this node leads. It calls start when this node
@@ -157,14 +141,14 @@ func (r *Raft) OnLeader(start func(ctx context.Context, vote Vote), stop func(vo
 	if start == nil || stop == nil {
 		return nil, fault.Argument("OnLeader", "a nil function", "two functions")
 	}
-	return r.callBack(func(quit context.Context) {
+	return r.live.CallBack(func(quit context.Context) {
 		for {
-			now := r.publishedStatus.Load()
+			now := r.live.Status()
 			if now.Leads && quit.Err() == nil {
 				r.whileLeading(quit, now.Vote, start, stop)
 				continue
 			}
-			if !r.awaitNewer(quit, now) {
+			if !r.live.AwaitNewer(quit, now) {
 				return
 			}
 		}
@@ -177,12 +161,12 @@ func (r *Raft) whileLeading(quit context.Context, vote Vote, start func(context.
 	over := make(chan struct{})
 	// Goroutine: cancels ctx; ends with the leadership or with quit, and is awaited below.
 	go func() {
-		now := r.publishedStatus.Load()
+		now := r.live.Status()
 		for now.Leads && now.Vote == vote {
-			if !r.awaitNewer(quit, now) {
+			if !r.live.AwaitNewer(quit, now) {
 				break
 			}
-			now = r.publishedStatus.Load()
+			now = r.live.Status()
 		}
 		cancel()
 		close(over)
@@ -230,11 +214,11 @@ func (r *Raft) OnLeaderUpdate(fn func(leader Node, vote Vote)) (end func(), err 
 func (r *Raft) followLeader(
 	fn func(Node, Vote), incomplete func(Node) bool, same func(a, b Node) bool,
 ) (end func(), err error) {
-	return r.callBack(func(quit context.Context) {
+	return r.live.CallBack(func(quit context.Context) {
 		var told Node
 		var vote Vote
 		for first := true; ; first = false {
-			now := r.publishedStatus.Load()
+			now := r.live.Status()
 			isNews := func() bool {
 				leader := now.Reachable()
 				newLeadership := leader.ID != 0 && now.Vote != vote
@@ -253,7 +237,7 @@ func (r *Raft) followLeader(
 				told, vote = now.Reachable(), now.Vote
 				fn(told, vote)
 			}
-			if !r.awaitNewer(quit, now) {
+			if !r.live.AwaitNewer(quit, now) {
 				return
 			}
 		}
@@ -274,52 +258,51 @@ func (r *Raft) lacksData(leader Node) bool {
 
 // awaitComplete returns the first status without an incomplete leader, or the newest one when the
 // time is up.
-func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *publishedStatus {
+func (r *Raft) awaitComplete(quit context.Context, incomplete func(Node) bool) *live.Status {
 	// A leader checks its Data once per heartbeat interval, and must have committed an entry first.
 	ctx, cancel := context.WithTimeout(quit, 2*r.cfg.HeartbeatInterval+min(r.cfg.ElectionTimeoutMax, time.Second))
 	defer cancel()
 	for {
-		now := r.publishedStatus.Load()
+		now := r.live.Status()
 		if !incomplete(now.Reachable()) {
 			return now
 		}
-		if !r.awaitNewer(ctx, now) {
-			return r.publishedStatus.Load()
+		if !r.live.AwaitNewer(ctx, now) {
+			return r.live.Status()
 		}
 	}
 }
 
-// callBack runs a registration on its own goroutine, until the node ends or end is called. end
-// cancels quit, and waits for run to return.
-func (r *Raft) callBack(run func(quit context.Context)) (end func(), err error) {
-	// The node closes stopped under this lock, so no callback is added once it waits for them.
-	r.registering.Lock()
-	defer r.registering.Unlock()
-	select {
-	case <-r.stopped:
-		return nil, r.stoppedErr()
-	default:
-	}
-	quit, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	// Goroutine: runs one registered callback; ends with the registration, and is awaited by Close.
-	r.callbacks.Go(func() {
-		defer close(done)
-		defer cancel()
-		run(quit)
-	})
-	return func() {
-		cancel()
-		<-done
-	}, nil
+// Floor describes why a node refuses to vote: its data directory was restored from an older copy,
+// or a peer has reported a committed entry that it lacks. It votes only for a node that has the
+// entries, and can't be elected itself. On a restored [Host], each group has its own floor.
+type Floor struct {
+	// Entry is the last entry that may be missing. It is zero until all voters have reported
+	// where their logs end, and the node then counts in no quorum.
+	Entry LogID
+	// Last is the last entry that the node has.
+	Last LogID
 }
 
-// awaitNewer waits for a newer status. It returns false if there will be none, or quit has ended.
-func (r *Raft) awaitNewer(quit context.Context, now *publishedStatus) bool {
-	select {
-	case <-now.changed:
-	case <-quit.Done():
-	case <-r.stopped:
-	}
-	return quit.Err() == nil && r.publishedStatus.Load() != now
+// Floor returns the node's [Floor], and reports whether it restricts the node's vote. A node that
+// has a leader reports one only while it waits for other voters, since the leader sends the rest.
+func (r *Raft) Floor() (floor Floor, below bool) {
+	now := r.live.Status()
+	return Floor(now.Floor), now.BelowFloor
+}
+
+// LiftFloor lets this node vote and be elected although it is below its [Floor]. It does nothing
+// unless [Raft.Floor] reports one.
+//
+// Acknowledged writes after the floor's Last may be lost permanently if the new leader lacks them.
+// A node that still has them is then refused, or overwritten. So start all nodes that you can
+// first, and lift a floor only if those entries are gone or unwanted. If the node restarts before
+// the cluster has committed a new entry, its peers may give it a floor again.
+//
+// Errors: the context's error; one that wraps [ErrStopped].
+func (t Trigger) LiftFloor(ctx context.Context) error {
+	c := live.NewCaller("the floor to be lifted")
+	floor, _ := t.r.Floor()
+	err := t.r.live.RequestDurable(ctx, c, replica.LiftFloor{Caller: c})
+	return t.r.live.LogCall("Trigger.LiftFloor", err, "entry", floor.Entry)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/live"
 )
 
 // Level is a protocol level: a set of messages and log formats. docs/compatibility.md says what
@@ -36,8 +37,5 @@ type Levels struct {
 
 // checkLevel returns a [LevelError] if the node is restricted to less than a cluster's level.
 func (c *Config) checkLevel(required Level) error {
-	if c.ProtocolLevel != 0 && c.ProtocolLevel < required {
-		return &LevelError{Node: c.NodeID, Level: c.ProtocolLevel, Required: required}
-	}
-	return nil
+	return live.CheckLevel(c.NodeID, c.ProtocolLevel, required)
 }

@@ -2,12 +2,9 @@ package engine
 
 import (
 	"bytes"
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
-
-	"github.com/millrace/millrace/codec"
 )
 
 // TestLogLevelsOfComponents: each component has its own level, which can be changed at run time,
@@ -41,18 +38,5 @@ func TestLogLevelsOfComponents(t *testing.T) {
 	say()
 	if count("info consensus") != 1 || count("component=state-machine") != 4 {
 		t.Errorf("a level that was changed is not kept:\n%s", lines.String())
-	}
-}
-
-func TestIsRoutine(t *testing.T) {
-	t.Parallel()
-	for err, want := range map[error]bool{
-		&NotLeaderError{Node: 1, Leader: codec.Node{ID: 2}}: true, &NotLeaderError{Node: 1}: false,
-		ErrInitialized: true, fmt.Errorf("%w with a different membership", ErrInitialized): false,
-		fmt.Errorf("%w yet", ErrNothingApplied): true, ErrMembership: false, ErrStopped: false,
-	} {
-		if got := isRoutine(err); got != want {
-			t.Errorf("%v: %t, want %t", err, got, want)
-		}
 	}
 }

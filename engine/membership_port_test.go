@@ -26,7 +26,7 @@ func TestHostOnPortZeroHasNoPredecessor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.owner.lastSought.Store(&replica.Sought{At: r.owner.time.Now().Add(time.Hour)})
+		r.live.Owner.LastSought.Store(&replica.Sought{At: r.live.Owner.Clock.Now().Add(time.Hour)})
 		if err := r.Initialize(t.Context(), NewMembership(Node{ID: r.NodeID(), Address: r.Addr()})); !errors.Is(err, want) {
 			t.Errorf("with Advertise %q: got %v, want %v", advertise, err, want)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/netio"
 )
 
@@ -14,7 +15,7 @@ import (
 func TestMembersThatListenEverywhere(t *testing.T) {
 	t.Parallel()
 	m := NewMembership(Node{ID: 1, Address: "[::]:7001"}, Node{ID: 2, Address: "0.0.0.0:7001"})
-	if err := checkAddresses((*netio.TCP)(nil), nil, &m); !errors.Is(err, ErrMembership) || !strings.Contains(err.Error(), "which other machines can reach") {
+	if err := live.CheckAddresses((*netio.TCP)(nil), nil, &m); !errors.Is(err, ErrMembership) || !strings.Contains(err.Error(), "which other machines can reach") {
 		t.Error(err)
 	}
 }
@@ -24,7 +25,7 @@ func TestOtherAddresses(t *testing.T) {
 	t.Parallel()
 	for _, other := range []string{"127.0.0.2:7001", "[::1]:7001", "localhost:1", "db.example:7001"} {
 		m := NewMembership(Node{ID: 1, Address: "127.0.0.1:7001"}, Node{ID: 2, Address: other})
-		if err := checkAddresses((*netio.TCP)(nil), nil, &m); err != nil {
+		if err := live.CheckAddresses((*netio.TCP)(nil), nil, &m); err != nil {
 			t.Errorf("%q: %v", other, err)
 		}
 	}

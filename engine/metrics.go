@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/space"
+	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -243,29 +244,18 @@ type PeerMetrics struct {
 	Level Level
 }
 
-// refusedCounts counts proposals that are rejected before they reach the Intake or the member.
-type refusedCounts struct{ notLeader, tooLarge atomic.Uint64 }
-
-func (r *refusedCounts) read(in pipeline.Refused, member *replica.Refusals, callsFull uint64) Refusals {
+func (r *Raft) refusals(member *replica.Refusals) Refusals {
+	own, in := &r.live.Refused, r.live.Intake.Refused()
 	return Refusals{
-		NotLeader:   r.notLeader.Load() + member.NotLeader,
+		NotLeader:   own.NotLeader.Load() + member.NotLeader,
 		Leadership:  member.Leadership,
 		IntakeFull:  in.Full,
 		ForwardFull: member.ForwardFull,
-		TooLarge:    r.tooLarge.Load() + in.TooLarge,
+		TooLarge:    own.TooLarge.Load() + in.TooLarge,
 		Overload:    in.Overload + member.Overload,
 		Abandoned:   in.Abandoned,
-		CallsFull:   callsFull,
+		CallsFull:   r.live.Calls.Refused(),
 	}
-}
-
-// refuse counts rejected proposals, and returns the error for them.
-func (r *Raft) refuse(proposals int) error {
-	err := r.notLeader()
-	if _, counts := err.(*NotLeaderError); counts {
-		r.refused.notLeader.Add(uint64(proposals))
-	}
-	return err
 }
 
 // Metrics returns a copy of the node's state or, after the node has ended, of its last one.
@@ -275,10 +265,11 @@ func (r *Raft) Metrics() Metrics {
 }
 
 // collect returns the current metrics. It runs in the loop.
-func (l *loop) collect() Metrics {
-	core, now := l.Member.Core(), l.clock()
+func (r *Raft) collect() Metrics {
+	l := r.live.Loop
+	core, now := l.Member.Core(), l.Now()
 	s, g := core.Status(), l.Member.Gauges(now)
-	waiting, dropped := l.box.Packets()
+	waiting, dropped := r.live.Box.Packets()
 	m := Metrics{
 		Office: Office{
 			Role: s.Role, Term: s.Vote.Leader.Term, Vote: s.Vote, Leader: l.Member.Leader().ID, Voter: s.Voter,
@@ -289,7 +280,7 @@ func (l *loop) collect() Metrics {
 			Flushed: s.Flushed, Last: s.LastLog,
 		},
 		Queues: Queues{
-			IntakeBytes: l.intake.Bytes(), ReceiveBytes: waiting, UncommittedBytes: g.OpenBytes,
+			IntakeBytes: r.live.Intake.Bytes(), ReceiveBytes: waiting, UncommittedBytes: g.OpenBytes,
 			UnflushedBytes: g.UnflushedBytes, UnappliedBytes: g.OpenBytes + l.Applier.QueuedBytes(),
 			ForwardedBytes: g.ForwardedBytes, TakenBytes: g.TakenBytes,
 		},
@@ -298,13 +289,13 @@ func (l *loop) collect() Metrics {
 			Dropped: dropped, Untrusted: g.Untrusted, Malformed: g.Malformed, Disagreed: s.Disagreed,
 			Agreed: g.Agreed,
 		},
-		Loop:       l.counts,
-		Refused:    l.raft.refused.read(l.intake.Refused(), &g.Refusals, l.raft.calls.Refused()),
-		Bounds:     l.cfg.bounds(),
-		Membership: l.sharedMembership(),
+		Loop:       LoopCounts{Rounds: l.Rounds, Wakes: l.Wakes},
+		Refused:    r.refusals(&g.Refusals),
+		Bounds:     r.cfg.bounds(),
+		Membership: l.SharedMembership(),
 		Snapshots:  snapshotMetrics(&s, l.Snapshots.State()),
 	}
-	line := l.intake.Line()
+	line := r.live.Intake.Line()
 	m.Admission = Admission{
 		WindowBytes: g.WindowBytes, Overloaded: g.Overloaded,
 		Waiting: line.Calls + g.ForwardsWaiting, OldestWait: line.Oldest,
@@ -314,10 +305,10 @@ func (l *loop) collect() Metrics {
 	if !m.LeaderHeard {
 		m.Absent = l.Member.Absent()
 	}
-	m.Snapshots.KeepIsSet = !l.cfg.hidden.KeepsForMembers
-	m.Levels.Node = l.Member.Level(l.cfg.NodeID)
+	m.Snapshots.KeepIsSet = !r.cfg.hidden.KeepsForMembers
+	m.Levels.Node = l.Member.Level(r.cfg.NodeID)
 	own := l.Member.Versions()
-	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: l.cfg.RuleVersionMax}
+	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: r.cfg.RuleVersionMax}
 	m.Diverged = l.Member.Difference()
 	if members := core.Membership(); members != nil {
 		m.Levels.Cluster, m.RuleVersions.Group = members.RequiredLevel(), members.RequiredVersion()
@@ -331,24 +322,21 @@ func (l *loop) collect() Metrics {
 	if s.Role == consensus.Leader {
 		m.Established = s.Established
 		m.QuorumAge = max(0, time.Duration(now-core.QuorumAnswered()))
-		m.Peers = l.peerMetrics(now)
+		m.Peers = peerMetrics(l, now)
 	}
-	if t, ok := l.raft.owner.transport.(TransportCounter); ok {
+	if t, ok := r.live.Owner.Transport.(TransportCounter); ok {
 		stats := t.Stats()
 		m.Transport = &stats
 	}
-	if c, ok := l.raft.owner.log.(LogCounter); ok {
+	if c, ok := r.live.Owner.Log.(LogCounter); ok {
 		stats := c.Stats()
 		m.WAL = &stats
 	}
 	return m
 }
 
-func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
-	core := l.Member.Core()
-	l.peers = core.Peers(l.peers[:0])
-	for i := range l.peers {
-		p := &l.peers[i]
+func peerMetrics(l *live.Loop, now consensus.Instant) (peers []PeerMetrics) {
+	for _, p := range l.Member.Core().Peers(nil) {
 		applyBehind := p.Apply != consensus.ApplyCurrent
 		peers = append(peers, PeerMetrics{
 			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next,
@@ -358,15 +346,6 @@ func (l *loop) peerMetrics(now consensus.Instant) (peers []PeerMetrics) {
 		})
 	}
 	return peers
-}
-
-// sharedMembership returns a copy of the effective membership that all metrics share.
-func (l *loop) sharedMembership() EffectiveMembership {
-	now := l.raft.publishedStatus.Load()
-	if now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
-		l.members = l.raft.Membership()
-	}
-	return l.members
 }
 
 // HostMetrics is a copy of a host's state, returned by [Host.Metrics]. Counts begin at [OpenHost].
@@ -448,16 +427,6 @@ func (w GroupWork) Cost() time.Duration {
 		time.Duration(w.Bytes)*byteCost + w.ApplyTime
 }
 
-func (w GroupWork) add(v GroupWork) GroupWork {
-	return GroupWork{
-		Entries:   w.Entries + v.Entries,
-		Bytes:     w.Bytes + v.Bytes,
-		Rounds:    w.Rounds + v.Rounds,
-		ApplyTime: w.ApplyTime + v.ApplyTime,
-		Shed:      w.Shed + v.Shed,
-	}
-}
-
 // since returns the work done after an earlier copy. The group may have been closed and opened
 // again in between, and counts from 0 then.
 func (w GroupWork) since(v GroupWork) GroupWork {
@@ -500,68 +469,27 @@ func (m HostMetrics) Busiest(n int, since HostMetrics) []GroupMetrics {
 	return groups[:min(max(n, 0), len(groups))]
 }
 
-// workCounter counts the work for a group on a host. Any goroutine may read it.
-type workCounter struct{ entries, bytes, rounds, applyTime atomic.Uint64 }
-
-// work returns what a host has done for this group.
-func (r *Raft) work() GroupWork {
-	c, refused := &r.hosted.work, r.intake.Refused()
-	return GroupWork{
-		Entries:   c.entries.Load(),
-		Bytes:     c.bytes.Load(),
-		Rounds:    c.rounds.Load(),
-		ApplyTime: time.Duration(c.applyTime.Load()),
-		Shed:      refused.Overload + refused.Abandoned + r.calls.Refused(),
-	}
-}
-
-// countRound counts a round of a group on a host. The loop calls it.
-func (on *hosted) countRound() {
-	if on != nil {
-		on.work.rounds.Add(1)
-	}
-}
-
-// countWrite counts what a group on a host writes to the log. The loop calls it.
-func (on *hosted) countWrite(f codec.Frame) {
-	if on != nil && !f.IsZero() {
-		on.work.entries.Add(uint64(f.Meta().Count))
-		on.work.bytes.Add(uint64(len(f.Bytes())))
-	}
-}
-
-// countingApplies returns an observer of the time spent applying that also counts it for the host.
-func (on *hosted) countingApplies(observe func(time.Duration)) func(time.Duration) {
-	if on == nil {
-		return observe
-	}
-	return both(func(took time.Duration) { on.work.applyTime.Add(uint64(took)) }, observe)
-}
-
 // Metrics returns a copy of the host's state. It wakes no group, and takes less than a millisecond
 // for a thousand groups.
 func (h *Host) Metrics() HostMetrics {
-	h.mu.Lock()
-	groups := h.openLocked()
-	m := HostMetrics{Total: h.past, Bounds: h.bounds}
-	h.mu.Unlock()
-	slices.SortFunc(groups, func(a, b *Raft) int { return cmp.Compare(a.group, b.group) })
-	m.Open = len(groups)
-	m.Strays = h.network.Strays()
-	m.Events = h.events.counted()
+	all := h.live.Overview()
+	groups, total := all.Open, all.Past
+	m := HostMetrics{Open: len(groups), Bounds: h.settings.bounds()}
+	m.Strays = h.live.Network.Strays()
+	m.Events = h.live.Events.Counted()
 	s := &m.Shared
-	s.IntakeBytes, s.ReceiveBytes, s.UnappliedBytes, s.ForwardedBytes, s.TakenBytes = h.limits.Held()
+	s.IntakeBytes, s.ReceiveBytes, s.UnappliedBytes, s.ForwardedBytes, s.TakenBytes = h.live.Limits.Held()
 	m.Groups = make([]GroupMetrics, len(groups))
-	for i, r := range groups {
-		now := r.publishedStatus.Load()
+	for i, srv := range groups {
+		now, work := srv.Status(), srv.Work()
 		leader := now.Leader.ID
 		g := GroupMetrics{
-			Group: r.group, Leader: leader, GroupWork: r.work(),
-			WaitingBytes: r.intake.Bytes() + r.parts.Unapplied.Held(), AdmissionWait: r.intake.Line().Oldest,
-			CommitWait: time.Duration(r.hosted.commitWait.waited.Load()),
+			Group: srv.Group, Leader: leader, GroupWork: GroupWork(work),
+			WaitingBytes: srv.Intake.Bytes() + srv.Parts.Unapplied.Held(), AdmissionWait: srv.Intake.Line().Oldest,
+			CommitWait: srv.Hosted.CommitWait(),
 		}
 		m.Groups[i] = g
-		m.Total = m.Total.add(g.GroupWork)
+		total = total.Add(work)
 		m.WaitingBytes += g.WaitingBytes
 		switch {
 		case leader == h.cfg.NodeID:
@@ -570,11 +498,12 @@ func (h *Host) Metrics() HostMetrics {
 			m.Leaderless++
 		}
 	}
-	if t, ok := h.transport.(TransportCounter); ok {
+	m.Total = GroupWork(total)
+	if t, ok := h.live.Transport.(TransportCounter); ok {
 		stats := t.Stats()
 		m.Transport = &stats
 	}
-	if c, ok := h.log.(LogCounter); ok {
+	if c, ok := h.live.Log.(LogCounter); ok {
 		stats := c.Stats()
 		m.WAL = &stats
 	}
@@ -593,21 +522,23 @@ type EventTotal struct {
 // EventTotals returns a summary for every kind of event. It includes events during [Open], which no
 // subscription sees. It never waits, and also works after the node has ended.
 func (r *Raft) EventTotals() map[EventKind]EventTotal {
-	return r.events.totals(r.owner.storage.LastRepair())
+	return eventTotals(&r.live.Events, r.live.Owner.Storage.LastRepair())
 }
 
 // EventTotals is [Raft.EventTotals] for all groups of the host together.
-func (h *Host) EventTotals() map[EventKind]EventTotal { return h.events.totals(h.storage.LastRepair()) }
+func (h *Host) EventTotals() map[EventKind]EventTotal {
+	return eventTotals(&h.live.Events, h.live.Storage.LastRepair())
+}
 
-func (h *eventHub) totals(lastRepair time.Time) map[EventKind]EventTotal {
+func eventTotals(h *live.Events, lastRepair time.Time) map[EventKind]EventTotal {
 	totals := make(map[EventKind]EventTotal, contract.EventKindEnd)
-	for kind, count := range h.counted() {
+	for kind, count := range h.Counted() {
 		total := EventTotal{Count: count}
 		switch {
 		case kind == EventRejoined:
 			total.Latest = lastRepair
 		case count > 0:
-			total.Latest = time.Unix(0, h.latest[kind].Load())
+			total.Latest = h.Latest(kind)
 		}
 		totals[kind] = total
 	}
@@ -621,25 +552,25 @@ type FreeSpace struct{ LogBytes, SnapshotBytes int64 }
 // FreeSpace asks the operating system for the free space of the node's volumes. It runs on the
 // caller's goroutine: a disk that hangs can block the caller, but not the node. It also works after
 // the node has ended.
-func (r *Raft) FreeSpace() FreeSpace { return r.owner.freeSpace() }
+func (r *Raft) FreeSpace() FreeSpace { return freeSpace(r.live.Owner.Storage) }
 
 // FreeSpace is [Raft.FreeSpace] for a host.
-func (h *Host) FreeSpace() FreeSpace { return h.freeSpace() }
+func (h *Host) FreeSpace() FreeSpace { return freeSpace(h.live.Storage) }
 
-func (o *owner) freeSpace() FreeSpace {
+func freeSpace(files *storage.Storage) FreeSpace {
 	bytesAt := func(p space.Place) int64 {
 		if free, known := p.FreeBytes(); known {
 			return free
 		}
 		return -1
 	}
-	log, snapshots := o.storage.Places()
+	log, snapshots := files.Places()
 	return FreeSpace{LogBytes: bytesAt(log), SnapshotBytes: bytesAt(snapshots)}
 }
 
 // View gives the callback of [Raft.Inspect] access to the node at one moment. It must not be used
 // after the function has returned.
-type View struct{ l *loop }
+type View struct{ r *Raft }
 
 // Inspect runs fn between two steps of the consensus core, and returns when fn has returned. The
 // whole node waits meanwhile, so fn must be short, must not block, and must not call the node. It
@@ -651,65 +582,67 @@ func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
 	}
 	// The loop pauses while this goroutine runs fn. Deferred calls release it, so that neither a
 	// panic in fn nor a caller that gives up can block the loop forever.
-	handoff := make(chan *loop)
+	handoff := make(chan struct{})
 	callerGone := make(chan struct{})
 	fnReturned := make(chan struct{})
 	defer close(callerGone)
-	pause := func(l *loop) {
+	pause := func(*live.Loop) {
 		select {
-		case handoff <- l:
+		case handoff <- struct{}{}:
 			<-fnReturned
 		case <-callerGone:
 		}
 	}
-	if !r.afterRound(pause) {
-		return r.stoppedErr()
+	if !r.live.AfterRound(pause) {
+		return r.live.StoppedErr()
 	}
 	select {
-	case l := <-handoff:
+	case <-handoff:
 		defer close(fnReturned)
-		l.inspect(fn)
+		r.inspect(fn)
 		return nil
 	case <-ctx.Done():
 		return pipeline.EndedWaiting(ctx, "the node to finish a step")
-	case <-r.stopped:
-		return r.stoppedErr()
+	case <-r.live.Stopped:
+		return r.live.StoppedErr()
 	}
 }
 
 // inspect runs fn while the loop waits.
-func (l *loop) inspect(fn func(*View)) {
-	v := &View{l}
+func (r *Raft) inspect(fn func(*View)) {
+	v := &View{r}
 	began := time.Now()
 	defer func() {
-		v.l = nil
-		if took := time.Since(began); took > l.cfg.HeartbeatInterval {
-			l.logs.api.Warn("an Inspect callback blocked the node", "waited", took)
+		v.r = nil
+		if took := time.Since(began); took > r.cfg.HeartbeatInterval {
+			r.live.Loop.Logs.API.Warn("an Inspect callback blocked the node", "waited", took)
 		}
 	}()
 	fn(v)
 }
 
-func (v *View) loop() *loop {
-	if v.l == nil {
+func (v *View) node() *Raft {
+	if v.r == nil {
 		panic("BUG: a View was used after its function had returned")
 	}
-	return v.l
+	return v.r
 }
 
+func (v *View) core() *consensus.Core { return v.node().live.Loop.Member.Core() }
+
 // Metrics returns the node's metrics.
-func (v *View) Metrics() Metrics { return v.loop().collect() }
+func (v *View) Metrics() Metrics { return v.node().collect() }
 
 // Status returns the status of the consensus core.
-func (v *View) Status() consensus.Status { return v.loop().Member.Core().Status() }
+func (v *View) Status() consensus.Status { return v.core().Status() }
 
 // Holds reports whether the log has exactly this entry, durably or not.
-func (v *View) Holds(id LogID) bool { return v.loop().Member.Core().Holds(id) }
+func (v *View) Holds(id LogID) bool { return v.core().Holds(id) }
 
 // LogIDAt returns the log ID at an index, false if the log has no such entry.
-func (v *View) LogIDAt(index Index) (LogID, bool) { return v.loop().Member.Core().LogIDAt(index) }
+func (v *View) LogIDAt(index Index) (LogID, bool) { return v.core().LogIDAt(index) }
 
 // FrameAt describes the batch with the entry at an index, false if the log has no such entry.
 func (v *View) FrameAt(index Index) (codec.FrameMeta, bool) {
-	return v.loop().Member.Core().FrameAt(index)
+	return v.core().FrameAt(index)
 }

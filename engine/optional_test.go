@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/nearmiss"
-	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
@@ -46,7 +46,7 @@ func TestOptionalMethodsReportHealth(t *testing.T) {
 	if damageOf(t, offersDamage{logWithDamage{MemoryLog()}}) == nil {
 		t.Error("no damage, want that of the custom log")
 	}
-	if err := transportAlive(offersLiveness{}); !errors.Is(err, os.ErrClosed) {
+	if err := live.TransportAlive(offersLiveness{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("%v, want the error of the custom transport", err)
 	}
 }
@@ -56,7 +56,7 @@ func TestOptionalMethodsWaitUntilOffered(t *testing.T) {
 	if got := damageOf(t, logWithDamage{MemoryLog()}); got != nil {
 		t.Errorf("damage %v of a log that does not offer it", got)
 	}
-	if err := transportAlive(deadTransport{}); err != nil {
+	if err := live.TransportAlive(deadTransport{}); err != nil {
 		t.Errorf("%v from a transport that does not offer it", err)
 	}
 	for _, wrapper := range []any{struct{ *wal.Log }{}, struct{ *netio.TCP }{}} {
@@ -167,11 +167,5 @@ func TestOpenRefusesANearMiss(t *testing.T) {
 	_, err := Open(Config{NodeID: 1, ClusterID: "near", Dir: dir, Listen: "127.0.0.1:0"}, syncsWrongly{})
 	if files, _ := os.ReadDir(dir); !errors.As(err, new(*ConfigError)) || len(files) > 0 {
 		t.Errorf("%v, and %d files", err, len(files))
-	}
-}
-
-func TestOwnTransportOffersItsReports(t *testing.T) {
-	if _, offers := any(located{}).(optional.LivenessReporter); !offers {
-		t.Error("a node would count as alive although its listener has failed")
 	}
 }

@@ -1,12 +1,11 @@
 package engine
 
 import (
-	"cmp"
 	"context"
 	"time"
 
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/internal/fault"
 )
 
@@ -28,161 +27,33 @@ type Observer struct {
 
 // askObservers adds the functions of Observers to the configuration, and returns the one that
 // traces calls.
-func (c *Config) askObservers() (trace tracer) {
+func (c *Config) askObservers() (trace live.Tracer) {
 	for _, wanted := range c.Observers {
 		if wanted == nil {
 			continue
 		}
 		o := wanted(c.ClusterID, c.NodeID)
-		c.SyncTime = both(c.SyncTime, o.SyncTime)
-		c.ApplyTime = both(c.ApplyTime, o.ApplyTime)
+		c.SyncTime = live.Both(c.SyncTime, o.SyncTime)
+		c.ApplyTime = live.Both(c.ApplyTime, o.ApplyTime)
 		if c.Stages != nil {
-			c.Stages = both(c.Stages, o.Stages)
+			c.Stages = live.Both(c.Stages, o.Stages)
 		}
-		trace = bothTraces(trace, o.Trace)
+		trace = live.BothTraces(trace, o.Trace)
 	}
 	return trace
 }
 
-// both returns a function that calls both functions, or the one that is not nil.
-func both[T any](one, other func(T)) func(T) {
-	switch {
-	case one == nil:
-		return other
-	case other == nil:
-		return one
-	}
-	return func(v T) {
-		one(v)
-		other(v)
-	}
-}
+// TracedCall describes a call that proposes entries, for [Observer].Trace. [contract.TracedCall]
+// has the details.
+type TracedCall = contract.TracedCall
 
-// TracedCall describes a call that proposes entries, for [Observer].Trace.
-type TracedCall struct {
-	Group   GroupID
-	Entries int // 1, except for [Raft.ProposeBatch]
-	Bytes   int // total size of their data, plus up to 32 for a [Session] command
-	// Parent is the value that [CallTrace].Parent returned on the node that forwarded the proposal
-	// to this one; zero for a call on this node.
-	Parent TraceParent
-	// State is the value of the W3C tracestate header that came with Parent.
-	State string
-}
+// CallTrace has the callbacks that trace one call, for [Observer].Trace. [contract.CallTrace] has
+// the details.
+type CallTrace = contract.CallTrace
 
 // TraceParent identifies a span as W3C Trace Context does: 16 bytes for the ID of the trace, 8 for
 // that of the span, and one for the flags. [contract.TraceParent] has the details.
 type TraceParent = contract.TraceParent
-
-// CallTrace has the callbacks that trace one call, for [Observer].Trace. Each may be nil. They must
-// not block.
-type CallTrace struct {
-	// Stage receives the time that the proposal spent in each [Stage] on this node, when that stage
-	// has ended. For ProposeBatch it is the time of the last entry. Several goroutines may call it
-	// at once, and also after End: for disks and peers that the quorum didn't need, or if the
-	// caller's context ended first.
-	Stage func(StageTime)
-	// Forward is called when this node is about to forward the proposal, with the leader that it
-	// knows, or 0 if it has to wait for one.
-	Forward func(leader NodeID)
-	// Parent is called after Forward. The leader's [Observer].Trace receives what it returns,
-	// unless that is zero, and reports the stages there.
-	Parent func() TraceParent
-	// State returns the tracestate that belongs to Parent. It is called after Parent.
-	State func() string
-	// End is called once, before the caller gets its result, with the log ID of the first entry or
-	// an error.
-	End func(LogID, error)
-}
-
-// tracer is [Observer].Trace.
-type tracer = func(context.Context, TracedCall) *CallTrace
-
-// trace returns the callbacks that trace a call, or nil if it is not traced. Without a tracer that
-// costs one comparison, since the compiler inlines it.
-func (r *Raft) trace(ctx context.Context, entries, bytes int) *CallTrace {
-	if r.tracer == nil {
-		return nil
-	}
-	return r.tracer(ctx, TracedCall{Group: r.group, Entries: entries, Bytes: bytes})
-}
-
-// observe returns the callback for the stages, or nil if the call is not traced.
-func (t *CallTrace) observe() func(StageTime) {
-	if t == nil {
-		return nil
-	}
-	return t.Stage
-}
-
-func (t *CallTrace) forwards(leader NodeID) {
-	if t != nil && t.Forward != nil {
-		t.Forward(leader)
-	}
-}
-
-func (t *CallTrace) parent() TraceParent {
-	if t == nil || t.Parent == nil {
-		return TraceParent{}
-	}
-	return t.Parent()
-}
-
-func (t *CallTrace) state() string {
-	if t == nil || t.State == nil {
-		return ""
-	}
-	return t.State()
-}
-
-func (t *CallTrace) end(at LogID, err error) {
-	if t != nil && t.End != nil {
-		t.End(at, err)
-	}
-}
-
-// tracedContext takes a span along with an asynchronous write.
-type tracedContext struct {
-	context.Context
-	parent TraceParent
-	state  string
-}
-
-// Span implements [replica.TracedContext].
-func (c *tracedContext) Span() (TraceParent, string) { return c.parent, c.state }
-
-// bothTraces returns a tracer that asks both, or the one that is not nil.
-func bothTraces(one, other tracer) tracer {
-	switch {
-	case one == nil:
-		return other
-	case other == nil:
-		return one
-	}
-	return func(ctx context.Context, call TracedCall) *CallTrace {
-		a, b := one(ctx, call), other(ctx, call)
-		switch {
-		case a == nil:
-			return b
-		case b == nil:
-			return a
-		}
-		return &CallTrace{
-			Stage: both(a.Stage, b.Stage), Forward: both(a.Forward, b.Forward),
-			Parent: func() TraceParent { return cmp.Or(a.parent(), b.parent()) },
-			State: func() string {
-				if a.parent() != (TraceParent{}) {
-					return a.state()
-				}
-				return b.state()
-			},
-			End: func(at LogID, err error) {
-				a.end(at, err)
-				b.end(at, err)
-			},
-		}
-	}
-}
 
 // Types for [Config].Stages.
 type (
@@ -231,26 +102,6 @@ const (
 )
 
 const stageIntervalDefault = 500 * time.Microsecond
-
-// timed returns the function for the log to call once a write is durable, nil for most writes.
-func (l *loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
-	if w.Frame.IsZero() {
-		return nil
-	}
-	stages, tell := l.stages.Timed(w.Frame), l.cfg.SyncTime
-	// Time only one write at a time for [Config].SyncTime, so that no group commit counts twice.
-	// Under load, about every second one counts.
-	if tell == nil || l.Member.Flushed() < l.synced {
-		return stages
-	}
-	l.synced = w.Seq
-	return func(written, durable time.Time) {
-		tell(durable.Sub(written))
-		if stages != nil {
-			stages(written, durable)
-		}
-	}
-}
 
 // checkStages validates Stages and StageInterval.
 func (c *Config) checkStages() error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/internal/fault"
 )
 
@@ -231,7 +232,7 @@ func ParseNodes(list string) ([]Node, error) {
 				return nil, fault.Argument(what, own+" twice", "a different one for each node")
 			}
 			// An unspecified address may be repeated, since each node takes it for its own machine.
-			taken[own] = own == id || !isUnspecified(address)
+			taken[own] = own == id || !live.IsUnspecified(address)
 		}
 		nodes = append(nodes, Node{ID: NodeID(number), Address: address})
 	}

@@ -50,7 +50,7 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 		if more := see(now.Value); !more {
 			return nil
 		}
-		now = r.watch.Newer(now, r.box.Call, ctx.Done(), r.stopped)
+		now = r.watch.Newer(now, r.live.Box.Call, ctx.Done(), r.live.Stopped)
 	}
 	if ctx.Err() != nil {
 		return pipeline.EndedWaiting(ctx, "")
@@ -59,7 +59,7 @@ func (r *Raft) follow(ctx context.Context, see func(Metrics) (more bool)) error 
 	if more := see(*r.last.Load()); !more {
 		return nil
 	}
-	return r.stoppedErr()
+	return r.live.StoppedErr()
 }
 
 // currentMetrics returns the current metrics, or the context's error.
@@ -68,7 +68,7 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 		return nil, pipeline.EndedWaiting(ctx, "")
 	}
 	reply := make(chan *watch.Copy[Metrics], 1)
-	if !r.box.RunAfterRound(func() { reply <- r.watch.Now(r.loop.collect()) }) {
+	if !r.live.Box.RunAfterRound(func() { reply <- r.watch.Now(r.collect()) }) {
 		return &watch.Copy[Metrics]{Value: *r.last.Load()}, nil
 	}
 	select {
@@ -80,13 +80,14 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 }
 
 // watched returns the metrics for calls that wait for newer ones. It runs in the loop.
-func (l *loop) watched() Metrics {
+func (r *Raft) watched() Metrics {
+	l := r.live.Loop
 	// If the state machine still has work, ask the applier to wake the loop when it advances.
 	// Otherwise the waiting calls would not see that change.
 	if l.Applier.Applied() < l.Member.Given() {
 		l.Applier.AwaitRoom()
 	}
-	return l.collect()
+	return r.collect()
 }
 
 // Condition is a condition for [Raft.Wait].

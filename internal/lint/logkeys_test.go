@@ -11,7 +11,7 @@ import (
 )
 
 // keysBehind is the number of arguments before the keys and values in calls that log.
-var keysBehind = map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1, "logCall": 2, "Log": 3, "report": 3}
+var keysBehind = map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1, "LogCall": 2, "Log": 3, "report": 3}
 
 // loggedKeys returns the log keys in a syntax node: in a call that logs, in a []any, or in values
 // appended to a variable named args.

@@ -83,6 +83,8 @@ var pureLayer = layer{
 	name:     "pureLayer",
 	subtrees: []string{"engine/consensus", "engine/internal"},
 	except: map[string]string{
+		"engine/internal/client":      "retries the calls of programs",
+		"engine/internal/live":        "runs members in real time",
 		"engine/internal/clock":       "reads the clocks",
 		"engine/internal/event":       "passes events to other goroutines",
 		"engine/internal/host":        "runs the members of a host on goroutines",

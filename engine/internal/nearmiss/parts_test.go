@@ -52,7 +52,7 @@ func TestOptionalMethodsAreListed(t *testing.T) {
 			}
 		})
 	}
-	for _, dir := range []string{"../..", "../host"} {
+	for _, dir := range []string{"../..", "../host", "../live"} {
 		files := parseDir(t, dir)
 		for _, f := range files {
 			for n := range ast.Preorder(f) {

@@ -218,3 +218,6 @@ func (s *Storage) Close() error {
 	}
 	return err
 }
+
+// IsLogError reports whether a start has failed because the log did not open.
+func IsLogError(err error) bool { return errors.As(err, new(LogError)) }

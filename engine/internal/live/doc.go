@@ -1,0 +1,21 @@
+// Package live runs the members of groups in real time. Package engine is the handle to it, and the
+// simulator takes its place.
+//
+//	callers ---> Server ---> Mailbox, Intake ---> Loop ---> replica.Replica
+//	               ^                               |
+//	               '-------- Status, Events -------'
+//
+// A [Server] is one member, as callers see it, and its [Loop] drives the replica. An [Owner] has
+// what the members of a process share: the log, the transport and the records of peers. A lone node
+// has one for itself, and a [Host] one for all its groups.
+//
+// # Reading order
+//
+//   - config.go and server.go: a member; life.go and close.go: its start and end
+//   - loop.go: a round; caller.go: how calls reach the loop, and wait for it
+//   - write.go, forward.go, read.go, applied.go and membership.go: the calls
+//   - log.go, snapshots.go and network.go with locator.go: the parts as the replica sees them
+//   - notice.go, logging.go, events.go and trace.go: reports
+//   - owner.go and join.go: the shared parts, and how a node finds its cluster
+//   - host.go, hosted.go, commitwait.go and spread.go: several groups
+package live

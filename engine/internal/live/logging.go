@@ -1,0 +1,125 @@
+package live
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/identity"
+	"github.com/millrace/millrace/engine/internal/snapshots"
+	"github.com/millrace/millrace/internal/errno"
+	"github.com/millrace/millrace/wal"
+)
+
+// LogCall logs a call of the program and its result, and returns the error.
+func (srv *Server) LogCall(call string, err error, args ...any) error {
+	level, msg := slog.LevelInfo, "call done"
+	switch {
+	case isRoutine(err):
+		level, msg = slog.LevelDebug, "call had no effect"
+	case err != nil:
+		msg = "call failed"
+	}
+	srv.Loop.Logs.API.Log(context.Background(), level, msg, append([]any{"call", call, "error", err}, args...)...)
+	return err
+}
+
+// isRoutine reports whether an error is an ordinary answer, which says that there was nothing to
+// do, or that another node leads. Programs may make such calls at every start, periodically or on
+// every node.
+func isRoutine(err error) bool {
+	if notLeader, ok := err.(*contract.NotLeaderError); ok {
+		return notLeader.Leader.ID != 0
+	}
+	// Only the bare error is routine. One that wraps it reports another membership, or an import.
+	if err == consensus.ErrInitialized {
+		return true
+	}
+	return errors.Is(err, consensus.ErrNothingToPurge) || errors.Is(err, snapshots.ErrNothingApplied) || errors.Is(err, consensus.ErrNoLeaderToForget)
+}
+
+// logOpen logs the start of the node, with its identity and the extent of its log.
+func (l *Loop) logOpen() {
+	s, cfg := l.Member.Core().Status(), l.cfg
+	first := s.Purged.Index + 1
+	if s.LastLog.Index < first {
+		first = 0
+	}
+	args := []any{
+		"id", cfg.Node, "cluster", cfg.ClusterID, "listen", l.transport.Addr(),
+		"first", first, "last", s.LastLog.Index,
+	}
+	if dir := l.srv.Owner.dir(); dir != "" {
+		args = append(args, "dir", dir)
+	}
+	msg := "node is open"
+	switch {
+	case l.srv.joiner != nil:
+		msg = "node is open and looking for its cluster"
+	case l.Member.Core().Membership() == nil:
+		msg = "node is open: initialize it, or add it to a cluster"
+	}
+	l.Logs.API.Info(msg, args...)
+	l.Snapshots.NotePolicy(s.LastLog.Index, cfg.PolicyGiven)
+}
+
+// logClosed logs the end of the node.
+func (l *Loop) logClosed() {
+	if err := l.srv.logErr; err != nil {
+		l.Logs.API.Error("node is closed, but the end of its log may not be on disk", "error", err)
+		return
+	}
+	l.Logs.API.Info("node is closed", "last", l.Member.Core().Status().LastLog.Index)
+}
+
+// warnRarely logs a warning about a peer at its first, second, fourth, eighth occurrence and so on.
+func (l *Loop) warnRarely(log *slog.Logger, msg string, peer codec.NodeID, err error) {
+	// Unknown peers may use any number of IDs, so the map needs a limit.
+	if l.repeats == nil || len(l.repeats) >= 4*identity.UnknownPeersMax {
+		l.repeats = map[string]uint64{}
+	}
+	key := fmt.Sprint(msg, peer)
+	l.repeats[key]++
+	if n := l.repeats[key]; n&(n-1) == 0 {
+		args := []any{"peer", peer, "error", err}
+		if n > 1 {
+			args = append(args, "repeated", n/2)
+		}
+		log.Warn(msg, args...)
+	}
+}
+
+// emit passes an event to the program's event streams.
+func (l *Loop) emit(e contract.Event) { l.srv.Events.Publish(e) }
+
+// logMembership logs a membership that this node uses from now on.
+func (l *Loop) logMembership(m *codec.Membership, at codec.LogID) {
+	msg := "membership"
+	if m.Transient {
+		msg = "joint membership, which the next one will replace"
+	}
+	l.Logs.Consensus.Info(msg, "entry", at, "voters", fmt.Sprint(m.Configs), "nodes", len(m.Nodes))
+}
+
+// logFailure logs the error that stops the node.
+func (l *Loop) logFailure(err error) {
+	log := l.Logs.Consensus
+	switch {
+	case errors.As(err, new(*contract.StateMachineError)), errors.As(err, new(*contract.DivergedError)), errors.As(err, new(*contract.RuleVersionError)):
+		log = l.Logs.StateMachine
+	case errors.Is(err, wal.ErrPoisoned):
+		log = l.Logs.Log
+	}
+	msg := "node stops"
+	switch {
+	case errno.DiskFull(err):
+		msg = "node stops because its disk is full: free some space, then restart it"
+	case errors.Is(err, wal.ErrPoisoned) && !errno.Held(err):
+		msg = "node stops because a write to its disk failed: check the disk, then restart the node"
+	}
+	log.Error(msg, append([]any{"error", err}, snapshots.StackOf(err)...)...)
+}
