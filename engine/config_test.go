@@ -186,7 +186,7 @@ func TestConfigRefusals(t *testing.T) {
 	anything := map[string]bool{"Insecure": true, "Log": true, "Transport": true, "Seed": true, "Logger": true,
 		"Switches": true, "NoLeaderRestore": true, "NoAdaptiveAdmission": true, "Clock": true, "AllowLogReversion": true, "Witness": true,
 		"Keep": true, "RuleVersionMax": true, "SnapshotFS": true, "LeaseReads": true, "Stages": true, "SyncTime": true, "ApplyTime": true, "Observers": true, "SpareBytes": true, "NoTransferOnClose": true,
-		"fs": true, "windowInBytes": true, "keepsForMembers": true, "generatedID": true}
+		"hidden": true, "windowInBytes": true, "generatedID": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
 		if tested[f.Name] == anything[f.Name] {
 			t.Errorf("field %s: tested %v, takes anything %v", f.Name, tested[f.Name], anything[f.Name])

@@ -2,12 +2,13 @@ package replica
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/event"
 )
 
 // SendControl queues a message that is not part of Raft.
-func (r *Replica) SendControl(to codec.NodeID, m control.Message) {
+func (r *common) SendControl(to codec.NodeID, m control.Message) {
 	stream, p := control.Encode(r.cfg.Group, to, m)
 	r.streams.Send(stream, p, codec.FrameMeta{})
 }
@@ -42,7 +43,14 @@ func (r *Replica) receiveControl(p *codec.Packet) {
 // peering adapts the replica to the interface that its [peers.Table] calls.
 type peering struct{ *Replica }
 
-func (p peering) Notice(n event.Notice) { p.notice(n) }
+func (p peering) Notice(n event.Notice) {
+	// A peer that has returned needs a recent time in the log to check its clock against.
+	if heard, ok := n.(contract.PeerConnected); ok {
+		p.times.noteReturned(heard.Peer)
+		p.records.noteReturned()
+	}
+	p.notice(n)
+}
 
 func (p peering) Refused(id codec.NodeID, cause error) { p.operations.refused(id, cause) }
 

@@ -18,6 +18,7 @@
 //
 //   - config.go: the settings, and the components that the caller supplies
 //   - inbox.go, work.go: the input and output of a round
+//   - common.go, connect.go: what all parts share, and which others each one uses
 //   - replica.go, step.go, write.go: a round, a step of the core, and the step's write to the log
 //   - timer.go, idle.go: deadlines, and the events that need no round
 //   - status.go: the published leader and membership, and why the member can't serve

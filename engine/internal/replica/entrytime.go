@@ -24,7 +24,7 @@ import (
 //   - before proposals;
 //   - as a tick once in every [Config.TickInterval], whatever else it writes.
 type entryTimes struct {
-	r *Replica
+	r *common
 	timekeeper
 
 	// unread is the last index at which the log may have a time that this member did not write.
@@ -44,7 +44,7 @@ type entryTimes struct {
 	returned []codec.NodeID
 }
 
-func newEntryTimes(r *Replica, clock func() int64, state *codec.LogState) entryTimes {
+func newEntryTimes(r *common, clock func() int64, state *codec.LogState) entryTimes {
 	t := entryTimes{r: r, timekeeper: newTimekeeper(r, clock)}
 	for f := range state.All() {
 		// The entries are on disk, so every frame that looks like a time must count as one.

@@ -46,7 +46,7 @@ const (
 //
 // Only leaders use these rules, so they can't make replicas differ.
 type timekeeper struct {
-	r     *Replica
+	r     *common
 	clock func() int64 // see [Parts.WallClock]
 
 	// uptime is the member's monotonic clock without its pauses. All instants below
@@ -116,7 +116,7 @@ const (
 	clockFarBehind
 )
 
-func newTimekeeper(r *Replica, clock func() int64) timekeeper {
+func newTimekeeper(r *common, clock func() int64) timekeeper {
 	return timekeeper{r: r, clock: clock, uptime: r.now, lastRound: r.now}
 }
 

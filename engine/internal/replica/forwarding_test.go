@@ -122,8 +122,8 @@ func (coldLog) ReadFrame(codec.Index, func(codec.Frame, error)) {}
 // TestAnswersBehindAColdFrameAreBounded: answers wait behind frames that are read from disk. Those
 // beyond the limit are dropped, and their callers are told.
 func TestAnswersBehindAColdFrameAreBounded(t *testing.T) {
-	r := &Replica{cfg: Config{ForwardBytesMax: 250}, streams: pipeline.NewStreamStage(coldLog{}, nil, nil)}
-	r.serving = newServing(r)
+	r := newIdleReplica()
+	r.cfg.ForwardBytesMax, r.streams = 250, pipeline.NewStreamStage(coldLog{}, nil, nil)
 	at := codec.LogID{Leader: codec.LeaderID{Term: 3, Node: 1}, Index: 40}
 	answer := func(to codec.NodeID, size int) codec.Message {
 		x := []Submitted{{answer: codec.Packet{Node: to}}}
@@ -194,8 +194,8 @@ func TestForwardsBesideAFailureAreAnswered(t *testing.T) {
 // twice are dropped; an unreadable one leaves the outcome unknown.
 func TestUnexpectedAnswersAreDropped(t *testing.T) {
 	r := &Replica{work: &Work{}}
-	r.removal, r.forwarding = removal{r: r}, newForwarding(r)
-	r.upstream = upstream{r: r, number: 1}
+	r.cfg.Life = 1
+	r.connect(nil, &codec.LogState{})
 	w := &r.forwarding
 	f := &Forward{Caller: &answers{}, cost: 9}
 	w.addSent(dispatch{number: 1, under: codec.LeaderID{Node: 2}, sentAt: 5}, []*Forward{f})

@@ -29,28 +29,30 @@ type lastWrites struct {
 
 // graceTime returns how long a leader serves the writes that must not hold up a change of leader.
 // It is enough for a few windows, so the last few bulk writes are not refused.
-func (r *Replica) graceTime() time.Duration { return 2 * r.admitting.window.Target() }
+func (a *admitting) graceTime() time.Duration { return 2 * a.window.Target() }
 
 // progress returns a number that grows whenever this member or the target of its transfer applies
 // entries.
-func (r *Replica) progress() codec.Index {
-	return r.applier.Applied() + r.admitting.transfer.targetApplied
+func (a *admitting) progress() codec.Index {
+	r := a.r
+	return r.applier.Applied() + a.transfer.targetApplied
 }
 
 // lastWrites marks the writes that wait now, for a caller with that deadline.
-func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
+func (a *admitting) lastWrites(deadline consensus.Instant) lastWrites {
+	r := a.r
 	w := lastWrites{
 		mark:    r.intake.Mark(),
 		end:     deadline,
-		applied: r.progress(),
+		applied: a.progress(),
 		// A stall that began earlier counts from its start.
-		movedAt:  r.now.Add(-r.applyWatch.waited()),
-		graceEnd: r.now.Add(r.graceTime()),
+		movedAt:  r.now.Add(-a.applyWatch.waited()),
+		graceEnd: r.now.Add(a.graceTime()),
 	}
 	if deadline != consensus.Never {
 		// Reserve time to drain the window and elect the successor, but at most half of the
 		// caller's.
-		change := r.admitting.window.Target() + r.cfg.ElectionTimeoutMin
+		change := a.window.Target() + r.cfg.ElectionTimeoutMin
 		w.end = deadline.Add(-min(change, time.Duration(deadline-r.now)/2))
 	}
 	return w
@@ -59,11 +61,12 @@ func (r *Replica) lastWrites(deadline consensus.Instant) lastWrites {
 // wait reports whether the leader should still wait for these writes. It gives up if none is
 // applied any more, since another leader may be the remedy. Its heartbeats bring the rounds that
 // notice that.
-func (w *lastWrites) wait(r *Replica) bool {
+func (w *lastWrites) wait(a *admitting) bool {
+	r := a.r
 	if w.mark == 0 {
 		return false
 	}
-	if applied := r.progress(); applied != w.applied {
+	if applied := a.progress(); applied != w.applied {
 		w.applied = applied
 		w.movedAt = r.now
 	}
@@ -72,7 +75,7 @@ func (w *lastWrites) wait(r *Replica) bool {
 	switch {
 	case stalled:
 		return false
-	case r.proposals.uncompressed:
+	case a.proposals.uncompressed:
 		// These writes are admitted, and only wait to be compressed. A leader that doesn't compress
 		// would have appended them all, however little time the caller has.
 		return !r.intake.Passed(w.mark)
@@ -85,7 +88,7 @@ func (w *lastWrites) wait(r *Replica) bool {
 }
 
 // deadlineAfter returns the end of a caller's timeout, or [consensus.Never] if that is 0.
-func (r *Replica) deadlineAfter(timeout time.Duration) consensus.Instant {
+func (r *common) deadlineAfter(timeout time.Duration) consensus.Instant {
 	if timeout <= 0 {
 		return consensus.Never
 	}
@@ -112,11 +115,12 @@ type transferHold struct {
 }
 
 // begin is called when a transfer has begun, with the time that its caller has, 0 if unknown.
-func (h *transferHold) begin(r *Replica, timeout time.Duration) {
+func (h *transferHold) begin(a *admitting, timeout time.Duration) {
+	r := a.r
 	if r.status.Transferee != 0 && !r.status.Blocked {
 		// If this replaces a transfer, the backlog that its target has allowed is still no stall.
 		*h = transferHold{
-			writes:        r.lastWrites(r.deadlineAfter(timeout)),
+			writes:        a.lastWrites(r.deadlineAfter(timeout)),
 			targetApplied: h.targetApplied,
 		}
 		r.requestRound()
@@ -124,7 +128,7 @@ func (h *transferHold) begin(r *Replica, timeout time.Duration) {
 }
 
 // giveUp ends the wait for the writes before a mark, when the caller of the transfer has given up.
-func (h *transferHold) giveUp(r *Replica, mark pipeline.Mark) {
+func (h *transferHold) giveUp(r *common, mark pipeline.Mark) {
 	if mark != 0 && h.writes.mark == mark {
 		h.writes = lastWrites{}
 		r.requestRound()
@@ -132,15 +136,16 @@ func (h *transferHold) giveUp(r *Replica, mark pipeline.Mark) {
 }
 
 // round holds or releases the transfer, at the end of [admitting.round].
-func (h *transferHold) round(r *Replica) {
+func (h *transferHold) round(a *admitting) {
+	r := a.r
 	target := r.status.Transferee
 	if target == 0 || r.status.Blocked {
 		*h = transferHold{}
 		// The core may begin a transfer in any step, so it must know beforehand that writes wait.
-		r.core.HoldTransfer(r.admitting.writesWait)
+		r.core.HoldTransfer(a.writesWait)
 		return
 	}
-	hold := h.writes.wait(r)
+	hold := h.writes.wait(a)
 	released := r.core.HoldTransfer(hold)
 	restart := consensus.Input{Kind: consensus.InputTransfer, Peer: target, Ready: true}
 	switch {
@@ -158,12 +163,13 @@ func (h *transferHold) round(r *Replica) {
 		h.writes = lastWrites{}
 		r.Step(consensus.Input{Kind: consensus.InputTick})
 	case hold:
-		h.probeTarget(r)
+		h.probeTarget(a)
 	}
 }
 
 // probeTarget asks the target whether it has applied more than this member.
-func (h *transferHold) probeTarget(r *Replica) {
+func (h *transferHold) probeTarget(a *admitting) {
+	r := a.r
 	target := r.peer(r.status.Transferee)
 	if target == nil {
 		return
@@ -173,7 +179,7 @@ func (h *transferHold) probeTarget(r *Replica) {
 		Mode:   r.core.Membership().Mode,
 		Commit: min(r.out.Commit, target.Match),
 	}
-	if probe.Commit <= r.admitting.applied() {
+	if probe.Commit <= a.applied() {
 		return // the answer would free nothing in the window
 	}
 	if probe.Commit == h.probed && h.probeAgain.pending(r.now) {
@@ -188,7 +194,7 @@ func (h *transferHold) probeTarget(r *Replica) {
 }
 
 // noteApplied records the target's answer to a probe.
-func (h *transferHold) noteApplied(r *Replica, from codec.NodeID, applied codec.Index) {
+func (h *transferHold) noteApplied(r *common, from codec.NodeID, applied codec.Index) {
 	if from == r.status.Transferee && applied <= h.probed {
 		h.targetApplied = max(h.targetApplied, applied)
 	}
@@ -196,6 +202,6 @@ func (h *transferHold) noteApplied(r *Replica, from codec.NodeID, applied codec.
 
 // outpaces reports whether writes go at the pace of a faster target. This member's state machine
 // then falls behind on purpose, which is no stall.
-func (h *transferHold) outpaces(r *Replica) bool {
+func (h *transferHold) outpaces(r *common) bool {
 	return h.writes.mark != 0 && h.targetApplied > r.applier.Applied()
 }

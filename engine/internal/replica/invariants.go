@@ -30,6 +30,6 @@ func (r *Replica) checkInvariants() {
 // plausible reports whether bytes can be the total size of the items, each of at least one byte.
 func plausible(bytes, items int) bool { return bytes >= items && (items > 0 || bytes == 0) }
 
-func (r *Replica) broken(format string, args ...any) {
+func (r *common) broken(format string, args ...any) {
 	panic(fmt.Sprintf("BUG: node %d, group %d: %s", r.cfg.Node, r.cfg.Group, fmt.Sprintf(format, args...)))
 }

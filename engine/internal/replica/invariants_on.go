@@ -16,7 +16,7 @@ func (r *Replica) checkCostly() {
 }
 
 func (p *proposals) recount() {
-	sum := p.r.admitting.charged
+	sum := p.admitting.charged
 	for i := range p.open {
 		sum += p.open[i].cost()
 	}
@@ -26,12 +26,12 @@ func (p *proposals) recount() {
 }
 
 func (fw *forwarding) recount() {
-	sent := fw.r.relay.bytes
+	sent := fw.relay.bytes
 	for _, f := range fw.inOrder() {
 		sent += f.cost
 	}
-	if sent != fw.r.upstream.bytes {
-		fw.r.broken("forwarded proposals have %d bytes, counted as %d", sent, fw.r.upstream.bytes)
+	if sent != fw.upstream.bytes {
+		fw.r.broken("forwarded proposals have %d bytes, counted as %d", sent, fw.upstream.bytes)
 	}
 }
 

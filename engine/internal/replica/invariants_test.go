@@ -9,10 +9,7 @@ import (
 // wantBroken checks that the invariants of a new member hold, and no longer do after a miscount.
 func wantBroken(t *testing.T, want string, miscount func(*Replica)) {
 	t.Helper()
-	r := &Replica{}
-	r.admitting.r, r.proposals.r, r.reads.r = r, r, r
-	r.upstream.r = r
-	r.forwarding, r.serving = newForwarding(r), newServing(r)
+	r := newIdleReplica()
 	r.checkInvariants()
 	miscount(r)
 	defer func() {

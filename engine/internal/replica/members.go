@@ -12,7 +12,12 @@ import (
 
 // members tracks the membership, and which peers this member connects to.
 type members struct {
-	r *Replica
+	r          *common
+	compare    *comparing
+	operations *operations
+	serving    *serving
+	silence    *silenceWatch
+
 	// incomplete is set while the membership may lack incarnations that this node knows. An
 	// incarnation identifies a node's data directory.
 	incomplete bool
@@ -40,10 +45,10 @@ func (m *members) changed() {
 	m.updateUncommitted()
 	r.table.SetMembership()
 	if now != nil {
-		r.operations.noteFinal(now, r.status.MemberAt)
-		forgetFormer(r.serving.traced, now)
-		forgetFormer(r.silence.peers, now)
-		forgetFormer(r.compare.peers, now)
+		m.operations.noteFinal(now, r.status.MemberAt)
+		forgetFormer(m.serving.traced, now)
+		forgetFormer(m.silence.peers, now)
+		forgetFormer(m.compare.peers, now)
 	}
 	m.witnessErr = r.CheckWitness()
 	if err := cmp.Or(checkLevel(&r.cfg, now), checkVersion(&r.cfg, now)); err != nil {
@@ -182,7 +187,7 @@ func (m *members) changeAutomatically(why autoReason, edit func(next *codec.Memb
 		return false
 	}
 	m.noteOwnChange()
-	for _, op := range r.operations.open {
+	for _, op := range m.operations.open {
 		if c, is := op.(*change); is {
 			c.noteAutomatic(before, m.ownChange)
 		}
@@ -231,7 +236,7 @@ func (m *members) writeIncarnations() {
 
 // CheckWitness returns an error if this node was opened as a witness but is an ordinary member, or
 // the reverse.
-func (r *Replica) CheckWitness() error {
+func (r *common) CheckWitness() error {
 	m := r.core.Membership()
 	if m == nil {
 		return nil

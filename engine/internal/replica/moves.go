@@ -15,7 +15,10 @@ import (
 // lost member that it replaces, so if the learner moves, the lost member must get the new address
 // too; see engine/consensus/replace.go.
 type moves struct {
-	r    *Replica
+	r          *common
+	members    *members
+	operations *operations
+
 	due  consensus.Instant // next check
 	wait time.Duration     // between two checks; doubles up to checkIntervalMax
 }
@@ -47,7 +50,7 @@ func (m *moves) round() {
 		if n.ID != r.cfg.Node {
 			m.tell(now, n.ID, place)
 		}
-		if r.operations.stages(n.ID) {
+		if m.operations.stages(n.ID) {
 			continue // the caller's change would put its own address back
 		}
 		shared := func(o codec.Node) bool { return o.ID != n.ID && o.Address == n.Address }
@@ -59,7 +62,7 @@ func (m *moves) round() {
 	if len(corrected) == 0 {
 		return
 	}
-	r.members.changeAutomatically(forAddresses, func(next *codec.Membership) bool {
+	m.members.changeAutomatically(forAddresses, func(next *codec.Membership) bool {
 		for _, n := range corrected {
 			i := slices.IndexFunc(next.Nodes, func(o codec.Node) bool { return o.ID == n.ID })
 			next.Nodes[i].Address = n.Address

@@ -13,7 +13,7 @@ import (
 
 // operations holds the requests of callers that are in progress.
 type operations struct {
-	r *Replica
+	r *common
 	// open has the operations that still advance, oldest first.
 	open []operation
 	// done has the finished operations whose answer may still wait for the applier. They are kept
@@ -48,17 +48,17 @@ type durableWait struct {
 }
 
 // round advances every operation, repeatedly as long as one of them takes a step.
-func (ops *operations) round() {
+func (ops *operations) round(r *Replica) {
 	if len(ops.done) > 0 {
-		applied := ops.r.applier.Applied()
+		applied := r.applier.Applied()
 		ops.done = slices.DeleteFunc(ops.done, func(op finished) bool { return op.upTo <= applied })
 	}
-	for again := len(ops.open) > 0; again && ops.r.failure == nil; {
+	for again := len(ops.open) > 0; again && r.failure == nil; {
 		again = false
 		for i := 0; i < len(ops.open); {
-			done, stepped := ops.open[i].advance(ops.r)
+			done, stepped := ops.open[i].advance(r)
 			if done {
-				ops.done = append(ops.done, finished{ops.open[i], ops.r.apply.to})
+				ops.done = append(ops.done, finished{ops.open[i], r.apply.to})
 				ops.open = slices.Delete(ops.open, i, i+1)
 			} else {
 				i++
@@ -67,7 +67,7 @@ func (ops *operations) round() {
 		}
 		// A step may have committed entries. An operation that waits for one of them finishes only
 		// after that entry is queued for the applier.
-		ops.r.apply.round()
+		r.apply.round()
 	}
 }
 
@@ -104,32 +104,32 @@ func (ops *operations) deadline() consensus.Instant {
 }
 
 // end answers all callers when the member ends. The applier still answers those in done.
-func (ops *operations) end(cause error) {
+func (ops *operations) end(r *Replica, cause error) {
 	// These writes were submitted, and may yet become durable.
 	for _, w := range ops.writes {
-		ops.r.answerFailed(w.to, &contract.UnknownError{Cause: cause})
+		r.answerFailed(w.to, &contract.UnknownError{Cause: cause})
 	}
 	for _, op := range ops.open {
-		op.abandon(ops.r, cause)
+		op.abandon(r, cause)
 	}
 	ops.writes, ops.open = nil, nil
 }
 
-func (c Cancel) begin(r *Replica) { r.operations.cancel(c.Caller, c.Cause) }
+func (c Cancel) begin(r *Replica) { r.operations.cancel(r, c.Caller, c.Cause) }
 
 // cancel abandons a caller's operation, unless the caller has been answered.
-func (ops *operations) cancel(caller Caller, cause error) {
+func (ops *operations) cancel(r *Replica, caller Caller, cause error) {
 	for i, op := range ops.open {
 		if op.caller() == caller {
 			ops.open = slices.Delete(ops.open, i, i+1)
-			op.abandon(ops.r, cause)
+			op.abandon(r, cause)
 			return
 		}
 	}
 	for i, op := range ops.done {
 		if op.caller() == caller {
 			ops.done = slices.Delete(ops.done, i, i+1)
-			op.abandon(ops.r, cause)
+			op.abandon(r, cause)
 			return
 		}
 	}
@@ -200,7 +200,7 @@ func (i Initialize) explain(r *Replica, reason error) error {
 }
 
 // LeadsUnder reports whether this member leads under a vote.
-func (r *Replica) LeadsUnder(v codec.Vote) bool {
+func (r *common) LeadsUnder(v codec.Vote) bool {
 	return r.status.Role == consensus.Leader && r.status.Vote == v
 }
 
@@ -213,7 +213,7 @@ func (r *Replica) passOnRefusal() error {
 }
 
 // committed reports whether the entry is committed, and in the log or purged from it.
-func (r *Replica) committed(id codec.LogID) bool {
+func (r *common) committed(id codec.LogID) bool {
 	if id.Index == 0 || id.Index > r.out.Commit {
 		return false
 	}

@@ -23,7 +23,11 @@ import (
 // Their hosts answer [control.GroupGone]. Once the rest can't elect a leader, the member concludes
 // that it was removed: a later membership with it would have let it hear a leader before long.
 type removal struct {
-	r *Replica
+	r        *common
+	members  *members
+	silence  *silenceWatch
+	upstream *upstream
+
 	// next is when the next query is sent. It is not set while a leader is heard.
 	next timer
 	// refused is when the leader last refused this member.
@@ -57,7 +61,7 @@ func (rm *removal) round() {
 	rm.next = timerAt(r.now.Add(r.cfg.ElectionTimeoutMin))
 	// The query travels as a forwarded proposal that no leader can append. Its answer looks like the
 	// reply to one, so the two must not share a number.
-	rm.number = r.upstream.takeNumbers(1)
+	rm.number = rm.upstream.takeNumbers(1)
 	rm.gone = nil
 	committed, _ := r.core.LogIDAt(r.status.Commit)
 	query := control.RemovalQuery{
@@ -113,7 +117,7 @@ func (rm *removal) handleRemovalQuery(q control.RemovalQuery) bool {
 	r := rm.r
 	// A membership that is not committed may still be replaced, and the sender would then have
 	// given up although it is a member.
-	if r.members.uncommitted || !r.table.MayConfirmRemoval(q) {
+	if rm.members.uncommitted || !r.table.MayConfirmRemoval(q) {
 		return false
 	}
 	r.SendControl(q.Sender, control.RemovalReply{
@@ -169,7 +173,7 @@ func (rm *removal) handleGroupGone(from codec.NodeID) {
 	if !slices.Contains(rm.gone, from) {
 		rm.gone = append(rm.gone, from)
 	}
-	since := r.silence.leaderlessSince
+	since := rm.silence.leaderlessSince
 	longWithoutLeader := since != 0 && r.now >= since.Add(goneTimeouts*r.cfg.ElectionTimeoutMax)
 	remains := func(id codec.NodeID) bool { return !slices.Contains(rm.gone, id) }
 	if rm.removed == nil && longWithoutLeader && !consensus.CanElect(r.core.Membership(), remains) {

@@ -85,8 +85,7 @@ func TestLearnersDontConnectToEachOther(t *testing.T) {
 	}
 	m := codec.NewMembership(codec.SeveralLeadersPerTerm, nodes...)
 	m.Configs[0].Voters = []codec.NodeID{1, 2, 3}
-	r := &Replica{work: &Work{}}
-	r.members = members{r: r}
+	r := newIdleReplica()
 	reach := func(m *codec.Membership) []codec.Node {
 		r.members.setPeers(m)
 		return r.work.Peers
@@ -183,4 +182,12 @@ func TestSilentLeaderIsForgotten(t *testing.T) {
 	if told := changes(); !slices.Equal(told, []codec.NodeID{0, leader.id}) {
 		t.Errorf("told of were the leaders %v", told)
 	}
+}
+
+// newIdleReplica returns a member with all its parts, and without a core or a log.
+func newIdleReplica() *Replica {
+	r := &Replica{}
+	r.work = &Work{}
+	r.connect(nil, &codec.LogState{})
+	return r
 }

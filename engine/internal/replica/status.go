@@ -210,11 +210,11 @@ func (r *Replica) PublishedStatus() *PublishedStatus {
 
 // RefuseAsNonLeader returns the error for a request that only a leader can serve. It publishes the
 // status first, so that the caller doesn't find an older one than its error shows.
-func (r *Replica) RefuseAsNonLeader() error {
+func (r *common) RefuseAsNonLeader() error {
 	if err := r.intake.Err(); err != nil { // the node is closing
 		return err
 	}
-	r.updatePublishedStatus()
+	r.parts.updatePublishedStatus()
 	return r.publishedStatus.NotLeading()
 }
 

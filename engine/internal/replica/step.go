@@ -11,19 +11,19 @@ import (
 )
 
 // Step runs the core with an input that has no frame, and carries out the result.
-func (r *Replica) Step(in consensus.Input) { r.stepWith(in, codec.Frame{}) }
+func (r *common) Step(in consensus.Input) { r.stepWith(in, codec.Frame{}) }
 
-func (r *Replica) stepWith(in consensus.Input, inputFrame codec.Frame) {
+func (r *common) stepWith(in consensus.Input, inputFrame codec.Frame) {
 	r.in = in
 	r.step(inputFrame)
 }
 
 // step runs the core with r.in.
-func (r *Replica) step(inputFrame codec.Frame) {
+func (r *common) step(inputFrame codec.Frame) {
 	if r.failure == nil {
 		r.out.Now = blocks.Trim(r.out.Now[:0])
 		r.core.Step(r.now, &r.in, &r.out)
-		r.handleOutput(inputFrame)
+		r.parts.handleOutput(inputFrame)
 	}
 }
 
@@ -159,7 +159,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		changed.Cause = r.noteRole(e)
 		r.notice(changed)
 	case consensus.TransferStarted:
-		r.admitting.transfer.begin(r, 0)
+		r.admitting.transfer.begin(&r.admitting, 0)
 		r.notice(contract.TransferStarted{Target: e.Peer})
 	case consensus.TransferEnded:
 		r.requestRound() // to take the proposals that waited
@@ -251,23 +251,23 @@ func ReadMembership(f codec.Frame) (codec.Membership, error) {
 
 // appendOwn appends a session entry of this leader's own, in a frame by itself. It reports whether
 // the core has accepted it.
-func (r *Replica) appendOwn(data []byte) bool {
+func (r *common) appendOwn(data []byte) bool {
 	body := codec.AppendEntry(make([]byte, codec.FrameHeaderSize), data)
 	r.in = consensus.Input{Kind: consensus.InputPropose}
 	r.in.Frame = codec.FrameMeta{
 		Group: r.cfg.Group, Kind: codec.EntrySession, Count: 1, Size: len(body),
 	}
-	// This can't use [Replica.step]: the frame is sealed with the header that the core assigns,
+	// This can't use [common.step]: the frame is sealed with the header that the core assigns,
 	// between the step and the handling of its output.
 	r.core.Step(r.now, &r.in, &r.out)
 	if r.out.Refused {
-		r.handleOutput(codec.Frame{})
+		r.parts.handleOutput(codec.Frame{})
 		return false
 	}
 	f, err := codec.SealFrame(body, r.out.Write.Frame, codec.CompressionNone)
 	if err != nil {
 		panic("BUG: a leader's own entry makes no frame: " + err.Error())
 	}
-	r.handleOutput(f)
+	r.parts.handleOutput(f)
 	return true
 }

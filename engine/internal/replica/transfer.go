@@ -75,7 +75,7 @@ func (t *transfer) start(r *Replica) (done, stepped bool) {
 		r.answerFailed(t.Caller, r.passOnRefusal())
 		return true, false
 	}
-	r.admitting.transfer.begin(r, t.Timeout)
+	r.admitting.transfer.begin(&r.admitting, t.Timeout)
 	t.writes = r.admitting.transfer.writes.mark
 	return false, true
 }
@@ -94,7 +94,7 @@ func (t *transfer) failure(r *Replica) error {
 }
 
 func (t *transfer) abandon(r *Replica, cause error) {
-	r.admitting.transfer.giveUp(r, t.writes)
+	r.admitting.transfer.giveUp(&r.common, t.writes)
 	r.answerFailed(t.Caller, &contract.TransferError{Target: t.Target, Leader: t.leader, Cause: cause})
 }
 
@@ -139,7 +139,7 @@ func (h heldCampaign) begin(r *Replica) {
 
 // peer returns a leader's view of a peer, or nil if it has none. The result points into scratch
 // space, and is valid only until the next call.
-func (r *Replica) peer(id codec.NodeID) *consensus.PeerStatus {
+func (r *common) peer(id codec.NodeID) *consensus.PeerStatus {
 	r.peers = r.core.Peers(r.peers[:0])
 	for i := range r.peers {
 		if r.peers[i].Node == id {

@@ -26,7 +26,7 @@ const (
 // Without snapshots only another leader can bring the peer up to date, so this one offers its
 // leadership.
 type unreadable struct {
-	r          *Replica
+	r          *common
 	last       codec.Index       // the highest entry that could not be read
 	retryAt    timer             // when the log is tried again
 	transferAt consensus.Instant // earliest time for the next transfer

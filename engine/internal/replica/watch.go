@@ -11,7 +11,9 @@ import (
 
 // diskWatch tracks how far the log is durable, and detects a stalled disk.
 type diskWatch struct {
-	r *Replica
+	r         *common
+	admitting *admitting
+
 	// submitted is the Seq of the newest write, and flushed the Seq up to which the core knows all
 	// writes to be durable.
 	submitted, flushed uint64
@@ -43,7 +45,7 @@ func (d *diskWatch) takeProgress() (seq uint64, progressed bool) {
 		return seq, false
 	}
 	if seq > d.flushed && !d.unwatched {
-		d.r.admitting.window.NoteFlush(time.Duration(d.r.now - d.waiting))
+		d.admitting.window.NoteFlush(time.Duration(d.r.now - d.waiting))
 	}
 	d.flushed = seq
 	d.others = others
@@ -77,7 +79,7 @@ func (d *diskWatch) round() {
 // silenceWatch detects connected peers and leaders that fall silent. The transport reports peers
 // that are not connected.
 type silenceWatch struct {
-	r         *Replica
+	r         *common
 	nextCheck consensus.Instant
 	// peers has the peers that were reported as silent.
 	peers map[codec.NodeID]bool

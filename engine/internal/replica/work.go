@@ -30,22 +30,17 @@ func (w *Work) Reset() {
 }
 
 // notice reports an event to the caller.
-func (r *Replica) notice(n event.Notice) {
-	// A peer that has returned needs a recent time in the log to check its clock against.
-	if heard, ok := n.(contract.PeerConnected); ok {
-		r.times.noteReturned(heard.Peer)
-		r.records.noteReturned()
-	}
+func (r *common) notice(n event.Notice) {
 	r.work.Notices = append(r.work.Notices, n)
 }
 
 // connectTo replaces the peers to which the transport connects.
-func (r *Replica) connectTo(peers []codec.Node) {
+func (r *common) connectTo(peers []codec.Node) {
 	// The copy is never nil, which would mean that nothing changes.
 	r.work.Peers = append([]codec.Node{}, peers...)
 }
 
-func (r *Replica) answer(to Caller, result contract.Result, err error) {
+func (r *common) answer(to Caller, result contract.Result, err error) {
 	r.work.Answers = append(r.work.Answers, Answer{To: to, Result: result, Err: err})
 }
 
@@ -59,9 +54,9 @@ func (r *Replica) answerApplied(to Caller, id codec.LogID) {
 	r.work.Answers = append(r.work.Answers, answer)
 }
 
-func (r *Replica) answerFailed(to Caller, err error) { r.answer(to, contract.Result{}, err) }
+func (r *common) answerFailed(to Caller, err error) { r.answer(to, contract.Result{}, err) }
 
-func (r *Replica) answerRead(a ReadAnswer) { r.work.Reads = append(r.work.Reads, a) }
+func (r *common) answerRead(a ReadAnswer) { r.work.Reads = append(r.work.Reads, a) }
 
 // Answer is a result for a caller.
 type Answer struct {

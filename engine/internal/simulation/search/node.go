@@ -96,7 +96,7 @@ func (n *node) config(life, clock uint8) replica.Config {
 			// The search decides who campaigns, so the random timeouts play no part.
 			Switches: consensus.Switches{NoElections: true, NoPreVote: n.cluster.noPreVote},
 		},
-		ClusterID: "search", Witness: witness,
+		ClusterID:         "search",
 		UnappliedBytesMax: 1 << 20, ForwardBytesMax: 1 << 20, ProposalBytesMax: 1 << 20, FrameBytesMax: 1 << 16,
 	}
 }
