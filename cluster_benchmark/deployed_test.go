@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/cluster_benchmark/peers"
+	"github.com/millrace/millrace/cluster_benchmark/target"
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
@@ -20,7 +21,7 @@ import (
 
 // standIn plays the node of another library, with this engine and a log in memory.
 type standIn struct {
-	*engine.Raft
+	target.Direct
 	*peers.Machine
 }
 
@@ -30,13 +31,13 @@ func openStandIn(cfg peers.NodeConfig) (peers.Standalone, error) {
 		Snapshot: engine.SnapshotPolicy{Bytes: -1},
 	}, cfg.Machine.Machine)
 	if err != nil || cfg.ID != 1 {
-		return standIn{raft, cfg.Machine}, err
+		return standIn{target.Direct{Raft: raft}, cfg.Machine}, err
 	}
 	var members []engine.Node
 	for id := range codec.NodeID(len(cfg.Members)) {
 		members = append(members, engine.Node{ID: id + 1, Address: cfg.Members[id+1]})
 	}
-	return standIn{raft, cfg.Machine}, raft.Initialize(context.Background(), engine.NewMembership(members...))
+	return standIn{target.Direct{Raft: raft}, cfg.Machine}, raft.Initialize(context.Background(), engine.NewMembership(members...))
 }
 
 func (s standIn) Leads() bool {

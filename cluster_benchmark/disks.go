@@ -62,6 +62,7 @@ func (r *runner) onDisks(q measure.Request, run func(measure.Request) (*result.R
 		return nil, err
 	case used.Syncs < one.WALSyncs:
 		one.Invalid = fmt.Sprintf("the logs made %d syncs, but only %d reached the simulated disks", one.WALSyncs, used.Syncs)
+		one.GeneratorAtFault = false
 	}
 	one.SetSimulatedDisks(used.SyncTime, result.Seconds(after.Sub(before).CPU))
 	return one, err

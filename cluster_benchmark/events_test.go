@@ -32,7 +32,7 @@ func TestRunEventEndToEnd(t *testing.T) {
 		code, stdout, stderr = try(append(splitArgs(args), "--duration", duration.String())...)
 		results = saved(t, dir)
 		recovered := slices.ContainsFunc(results, func(r result.Result) bool { return len(r.Events) > 0 && r.Events[0].Recovery > 0 })
-		behind := slices.ContainsFunc(results, func(r result.Result) bool { return strings.HasPrefix(r.Invalid, result.GeneratorBehind) })
+		behind := slices.ContainsFunc(results, func(r result.Result) bool { return r.GeneratorAtFault })
 		complete = code == exitOK && recovered && !behind
 	}
 	if code != exitOK {

@@ -54,7 +54,7 @@ func TestMaxRateOfSeveralTargets(t *testing.T) {
 		one := queues[s.Target].probe(s.Rate)
 		if s.Target == "millrace" && s.Rate > 256e3 {
 			lagging(&one)
-			one.Invalid = result.GeneratorBehind
+			one.Invalid, one.GeneratorAtFault = "behind", true
 		}
 		if s.Target == "etcd" && s.Rate > 64e3 {
 			one.Generator.Waited = 1

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/awake"
@@ -249,7 +248,7 @@ func (r *runner) outcome(failure error) error {
 // of a load generator on a disturbed machine.
 func (r *runner) failsRun(one result.Result) bool {
 	// A baseline with invalid figures would fail every later comparison.
-	excused := one.Disturbed != "" && strings.HasPrefix(one.Invalid, result.GeneratorBehind) && r.out.baseline == ""
+	excused := one.Disturbed != "" && one.GeneratorAtFault && r.out.baseline == ""
 	if one.Interrupted || one.Goal != nil || excused {
 		one.Invalid = ""
 	}

@@ -35,7 +35,7 @@ func TestUnusableOutranksInterrupted(t *testing.T) {
 	bad := fine
 	bad.Safety = &result.Safety{Reasons: []string{"node 2: put 7 of client 3 was acknowledged and is not applied"}}
 	cutShort, unsafe := fine, bad
-	cutShort.Interrupted, cutShort.Invalid, unsafe.Interrupted = true, result.GeneratorBehind, true
+	cutShort.Interrupted, cutShort.Invalid, unsafe.Interrupted = true, "behind", true
 	broken := errors.New("no space left on device")
 	etcd := absence(setting.Scenario{Target: "etcd", Clients: 8}, 2, errors.New("port in use"))
 	none := fmt.Errorf("openraft: %w", errNoProgram)
@@ -241,7 +241,7 @@ func TestSecondMeasurementIsLikeTheFirst(t *testing.T) {
 
 func TestInvalidFiguresAreNoBaseline(t *testing.T) {
 	t.Parallel()
-	behind := result.Result{Invalid: result.GeneratorBehind, Disturbed: "busy"}
+	behind := result.Result{Invalid: "behind", GeneratorAtFault: true, Disturbed: "busy"}
 	for baseline, want := range map[string]bool{"": false, "main": true} {
 		if r := (&runner{out: &output{baseline: baseline}}); r.failsRun(behind) != want {
 			t.Errorf("with the baseline %q the run fails: %v, want %v", baseline, !want, want)

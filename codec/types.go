@@ -20,6 +20,10 @@ type NodeID uint64
 // GroupID identifies a Raft group. The groups of a node share its log and transport.
 type GroupID uint64
 
+// ControlBit is in no group's ID. It is set in [Message.Group] if a message has one of Raft's kinds
+// but is no part of Raft, so that a node which doesn't know the message drops it.
+const ControlBit GroupID = 1 << 63
+
 // LeaderID identifies a leadership by its term and leader. In the mode [SeveralLeadersPerTerm] a
 // term can have several, ordered by node ID.
 type LeaderID struct {

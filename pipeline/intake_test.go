@@ -367,7 +367,7 @@ func TestNoAllocationPerEntry(t *testing.T) {
 	}
 }
 
-func BenchmarkProposeAsync(b *testing.B) {
+func BenchmarkSubmitAsync(b *testing.B) {
 	in := newTestIntake(b, IntakeConfig{})
 	data := make([]byte, 128)
 	fn := func(contract.Result, error) {}

@@ -140,7 +140,7 @@ func TestChooseKeepsTheOrderAndBoundsTheRounds(t *testing.T) {
 
 func TestCollapsedRoundsAreCountedWithoutTheirFigures(t *testing.T) {
 	valid := &result.Result{PutPerS: 500}
-	collapsed := &result.Result{PutPerS: 7, Invalid: result.GeneratorBehind, Overload: &result.Overload{}, Generator: &result.Generator{Behind: true}}
+	collapsed := &result.Result{PutPerS: 7, Invalid: "behind", Overload: &result.Overload{}, Generator: &result.Generator{Behind: true}}
 	for want, rounds := range map[string][]*result.Result{
 		"500":                                  {valid, valid},
 		"collapsed in 1 of 2 rounds, else 500": {valid, collapsed},

@@ -379,35 +379,35 @@ func (j *Job) finish(begun *load.Run, t target.Target, one *result.Result) (fini
 		one.AllocPerOp = 0
 	}
 	if one.Invalid == "" {
-		one.Invalid = useless(one)
+		one.Invalid, one.GeneratorAtFault = useless(one)
 	}
 	failure := errors.Join(failures...)
 	return failure == nil, judge(one, m, t, failure)
 }
 
 // useless says why figures tell nothing about the target, "" if they do.
-func useless(one *result.Result) string {
+func useless(one *result.Result) (why string, generatorAtFault bool) {
 	switch g := one.Generator; {
 	case one.Overload != nil && g.Behind:
-		return fmt.Sprintf("%s: %d of %d puts that were due were not issued within half of their deadline, want at most %g %%",
-			result.GeneratorBehind, g.Short, g.Offered, load.ShortMax*100)
+		return fmt.Sprintf("the generator fell behind: %d of %d puts that were due were not issued within half of their deadline, want at most %g %%",
+			g.Short, g.Offered, load.ShortMax*100), true
 	case one.Overload != nil && g.Offered > 0: // that nothing is answered in time is a finding about the target
 	case one.Ops == 0:
-		return "no put was answered in the measured time"
+		return "no put was answered in the measured time", false
 	case g != nil && g.Behind:
-		return fellBehind(g, "puts")
+		return fellBehind(g, "puts"), true
 	case one.Reads != nil && one.Reads.Ops == 0:
-		return "no read was answered in the measured time"
+		return "no read was answered in the measured time", false
 	case one.Reads != nil && one.Reads.Generator != nil && one.Reads.Generator.Behind:
-		return fellBehind(one.Reads.Generator, "reads")
+		return fellBehind(one.Reads.Generator, "reads"), true
 	}
-	return ""
+	return "", false
 }
 
 // fellBehind describes a generator of puts or reads that could not keep up.
 func fellBehind(g *result.Generator, operations string) string {
-	return fmt.Sprintf("%s: %d of %d %s that were due were not issued in the measured time although a client was free, want at most %g %%",
-		result.GeneratorBehind, g.Short, g.Offered, operations, load.ShortMax*100)
+	return fmt.Sprintf("the generator fell behind: %d of %d %s that were due were not issued in the measured time although a client was free, want at most %g %%",
+		g.Short, g.Offered, operations, load.ShortMax*100)
 }
 
 // judge adds the safety verdict. A ceiling has none; its failure is returned.

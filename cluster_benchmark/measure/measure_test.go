@@ -325,12 +325,12 @@ func TestNotSettledIsNotLost(t *testing.T) {
 // another reason.
 func TestGeneratorBehind(t *testing.T) {
 	one := &result.Result{Ops: 1, Generator: &result.Generator{Offered: 10_000, Short: 101}}
-	if why := useless(one); why != "" {
+	if why, blamed := useless(one); why != "" || blamed {
 		t.Errorf("a generator in time: %s", why)
 	}
 	one.Generator.Behind = true
 	const want = "the generator fell behind: 101 of 10000 puts that were due were not issued in the measured time although a client was free, want at most 1 %"
-	if why := useless(one); why != want {
+	if why, blamed := useless(one); why != want || !blamed {
 		t.Errorf("%s, want %s", why, want)
 	}
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-func awakeResult(awake bool, disturbed string) []result.Result {
+func awakeResult(awake bool, disturbed string, steal result.Steal) []result.Result {
 	return []result.Result{{
 		Key: result.Key{Target: "millrace", Clients: 1, Awake: awake}, Machine: result.Machine{OS: "linux"},
-		Round: 1, Ops: 1, PutPerS: 1, Duration: 1, Disturbed: disturbed,
+		Round: 1, Ops: 1, PutPerS: 1, Duration: 1, Disturbed: disturbed, Steal: steal,
 	}}
 }
 
 func TestStealRecommendsAwake(t *testing.T) {
 	for _, c := range []struct {
-		awake     bool
-		disturbed string
-		want      bool
-	}{{false, "12 % CPU steal", true}, {true, "12 % CPU steal", false}, {false, "other programs used 0.5 of 2 cores", false}} {
+		awake bool
+		steal result.Steal
+		want  bool
+	}{{false, result.StealAlone, true}, {false, result.StealAmongOthers, true}, {true, result.StealAlone, false}, {false, result.NoSteal, false}} {
 		var text strings.Builder
-		remarks(&text, Source{Results: awakeResult(c.awake, c.disturbed)})
+		remarks(&text, Source{Results: awakeResult(c.awake, "busy", c.steal)})
 		if strings.Contains(text.String(), "--awake") != c.want {
 			t.Errorf("%+v:\n%s", c, &text)
 		}
@@ -30,7 +30,7 @@ func TestStealRecommendsAwake(t *testing.T) {
 
 func TestCompareNamesAwake(t *testing.T) {
 	var text strings.Builder
-	err := Compare(&text, []Source{{Name: "a", Results: awakeResult(false, "")}, {Name: "b", Results: awakeResult(true, "")}})
+	err := Compare(&text, []Source{{Name: "a", Results: awakeResult(false, "", result.NoSteal)}, {Name: "b", Results: awakeResult(true, "", result.NoSteal)}})
 	if err != nil || !strings.Contains(text.String(), "B differs in awake: true") {
 		t.Errorf("%v\n%s", err, &text)
 	}

@@ -51,7 +51,7 @@ func notePauses(shown []Figure) noter {
 			say(text, of)
 		})
 		mayHalt := func(r result.Result) bool {
-			return r.HasSteal() && !r.Awake && !r.Connect && !isRemote(&r) && r.Machine.OS == "linux"
+			return r.Steal != result.NoSteal && !r.Awake && !r.Connect && !isRemote(&r) && r.Machine.OS == "linux"
 		}
 		if !warned && slices.ContainsFunc(results, mayHalt) {
 			say("Much CPU steal can be the time that the host takes to wake a halted core",

@@ -16,7 +16,7 @@ func pausedRound(t *testing.T, round int) result.Result {
 	if err := errors.Join(h.RecordValues(1e6, 960), h.RecordValues(40e6, 40)); err != nil {
 		t.Fatal(err)
 	}
-	r := awakeResult(false, "12 % CPU steal")[0]
+	r := awakeResult(false, "12 % CPU steal", result.StealAlone)[0]
 	r.Round = round
 	r.Rate, r.Ops = 1000, 1000
 	r.Latency, r.Histogram = result.NewLatency(h), result.Encode(h)

@@ -22,12 +22,14 @@ func Sustained(probes []result.Result, goal result.Goal) result.Answer {
 			t.Latency = result.Median(latencies)
 		}
 		// The reason has the latency of the last probe that missed.
-		if was := goal.Name() + " was "; strings.HasPrefix(t.Why, was) {
-			if _, rest, _ := strings.Cut(t.Why, " ms"); t.Latency >= goal.Bound {
-				t.Why = was + result.Millis(t.Latency) + rest
-			} else {
-				t.Why = "one probe's " + t.Why
-			}
+		switch {
+		case !t.Slow:
+		case t.Latency < goal.Bound:
+			t.Why = "one probe's " + t.Why
+		case t.Outcome == result.Missed:
+			t.Why = goal.TooSlow(t.Latency)
+		default:
+			t.Why = goal.TooSlow(t.Latency) + result.ButDisturbed
 		}
 	}
 	return a

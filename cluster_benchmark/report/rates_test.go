@@ -81,7 +81,7 @@ func TestLatencyOverAchievedThroughput(t *testing.T) {
 // TestInvalidProbeIsNoAlarm: a search that outruns the load generator still begins with its answer.
 func TestInvalidProbeIsNoAlarm(t *testing.T) {
 	probes := search()
-	probes[3].Generator.Behind, probes[3].Invalid = true, result.GeneratorBehind
+	probes[3].Generator.Behind, probes[3].Invalid = true, "behind"
 	if p := newPage([]Source{{"f", probes}}); len(p.Problems) > 0 || len(p.Warnings) != 1 {
 		t.Errorf("problems are %+v, warnings %+v", p.Problems, p.Warnings)
 	}

@@ -1,9 +1,11 @@
 package result
 
 import (
+	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -86,13 +88,13 @@ func TestGeneratorBehindOnce(t *testing.T) {
 		for i := range results {
 			results[i].Generator = &Generator{Behind: i < behind}
 			if i < behind {
-				results[i].Invalid = GeneratorBehind + ": 5 of 9 puts"
+				results[i].Invalid, results[i].GeneratorAtFault = "5 of 9 puts", true
 			}
 		}
 		FindDisturbed(results)
 		excused, invalid := 0, 0
 		for i := range results {
-			if strings.HasPrefix(results[i].Disturbed, GeneratorBehind) {
+			if results[i].Disturbed == "5 of 9 puts" {
 				excused++
 			}
 			if !results[i].OK() {
@@ -101,6 +103,20 @@ func TestGeneratorBehindOnce(t *testing.T) {
 		}
 		if excused != want || invalid != behind-want {
 			t.Errorf("%d behind: %d excused, %d invalid, want %d and %d", behind, excused, invalid, want, behind-want)
+		}
+	}
+}
+
+// TestOldResultBlamesTheGenerator: up to 0.18, only the words said so.
+func TestOldResultBlamesTheGenerator(t *testing.T) {
+	for invalid, want := range map[string]bool{"the generator fell behind: 5 of 9 puts": true, "event join: no leader": false} {
+		name := filepath.Join(t.TempDir(), "old.jsonl")
+		line := fmt.Sprintf(`{"schema":1,"target":"millrace","generator":{"behind":true},"invalid":%q}`, invalid)
+		if err := os.WriteFile(name, []byte(line), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ReadFile(name); err != nil || got[0].GeneratorAtFault != want || got[0].Invalid != invalid {
+			t.Errorf("%q: got %+v, %v", invalid, got, err)
 		}
 	}
 }

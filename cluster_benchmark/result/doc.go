@@ -51,8 +51,8 @@
 //     violations, and "unproven" the reasons why something could not be checked: the run did not
 //     finish, or nothing was acknowledged.
 //   - "invalid" reflects the data available when the line was written: it is set for a generator
-//     that fell behind. Once all rounds are known, that counts only if it happened in half of them
-//     ([FindDisturbed]).
+//     that fell behind, together with "generator_at_fault". Once all rounds are known, that counts
+//     only if it happened in half of them ([FindDisturbed]).
 //   - Results with the same "run" and "round" were interleaved, so ratios are computed within a
 //     round ([Pairs], [MedianRatio]).
 //   - A ceiling has its scenario's keys (nodes, store, net) for matching, although it has none of
@@ -61,11 +61,11 @@
 // # Reading order
 //
 // result.go, the line, with the fields of [setting.Scenario]; histogram.go; event.go; overload.go;
-// file.go; group.go, rounds and medians; ratio.go, ratios within a round; disturbance.go;
-// pauses.go; field.go, with CSV, benchfmt.go and hgrm.go, files for other tools; build.go and
-// machine.go. bottleneck.go says where writes wait, from the figures of load.go and
-// threads_linux.go. sustained.go finds the highest rate that met a latency goal.
-// imported.go reads histogram files, by imported_table.go and imported_log.go;
-// imported_runs.go aligns joined logs, and imported_rate.go finds the rates. limits.go bounds what a
-// file may cost to read.
+// file.go, and older.go for files of earlier releases; group.go, rounds and medians; ratio.go,
+// ratios within a round; disturbance.go; pauses.go; field.go, with CSV, benchfmt.go and hgrm.go,
+// files for other tools; build.go and machine.go. bottleneck.go says where writes wait, from the
+// figures of load.go and threads_linux.go. sustained.go finds the highest rate that met a latency
+// goal. imported.go reads histogram files, by imported_table.go and imported_log.go;
+// imported_runs.go aligns joined logs, and imported_rate.go finds the rates. limits.go bounds what
+// a file may cost to read.
 package result

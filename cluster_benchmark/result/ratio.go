@@ -71,10 +71,6 @@ func binds(ceiling, store string) bool {
 	return ceiling == setting.CeilingHandoff || ceiling == setting.CeilingWake || ceiling == setting.CeilingDisk && store == setting.StoreWAL
 }
 
-// ceilingDisturbed ends Invalid in the results of versions before 0.7, for a target above a
-// ceiling.
-const ceilingDisturbed = "the ceiling is built badly, or was disturbed"
-
 // SetCeilings sets each target's ratio to the ceilings of the same scenario and round. It skips
 // fixed rates, at which all targets do the same.
 func SetCeilings(round []Result) {

@@ -42,14 +42,12 @@ func TestMedianRatio(t *testing.T) {
 	}
 }
 
-// TestDisturbedCeiling: a target above its ceiling in a few rounds means that the ceiling was
-// disturbed; else it is wrong. TestOldResultAboveACeilingIsValid: versions before 0.7 wrote it as
-// invalid.
+// TestOldResultAboveACeilingIsValid: versions before 0.7 wrote it as invalid.
 func TestOldResultAboveACeilingIsValid(t *testing.T) {
 	round := slices.Concat(measured("x", "millrace", 1000), measured("x", "ceiling-handoff", 500), measured("x", "ceiling-wake", 2000))
 	SetCeilings(round)
-	round[0].Invalid = "1000 put/s is above the 500 put/s of ceiling-handoff: " + ceilingDisturbed
-	FindDisturbed(round)
+	round[0].Invalid = "1000 put/s is above the 500 put/s of ceiling-handoff: the ceiling is built badly, or was disturbed"
+	round[0].upgrade()
 	if r := &round[0]; !r.OK() || len(r.AboveCeiling) != 1 || len(r.Ratios) != 1 || r.Ratios["ceiling-wake"] != 0.5 {
 		t.Errorf("got %q, %q and the ratios %v; want a valid result with a note, and without that ratio alone", r.Invalid, r.AboveCeiling, r.Ratios)
 	}

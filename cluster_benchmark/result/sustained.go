@@ -111,8 +111,11 @@ func (g Goal) judge(r *Result) (Outcome, string) {
 	case g.Percentile >= 99 && r.Generator.Late99 >= g.Bound: // even an instant answer would have missed it
 		return Unknown, "the load generator was " + Millis(r.Generator.Late99) + " late"
 	}
-	return Missed, g.Name() + " was " + Millis(us)
+	return Missed, g.TooSlow(us)
 }
+
+// TooSlow says that a latency, in microseconds, missed the goal.
+func (g Goal) TooSlow(us float64) string { return g.Name() + " was " + Millis(us) }
 
 // Millis formats microseconds as milliseconds, with three significant digits or as a whole number.
 func Millis(us float64) string {
@@ -121,6 +124,9 @@ func Millis(us float64) string {
 	}
 	return fmt.Sprintf("%.3g ms", us/1e3)
 }
+
+// ButDisturbed follows the reason of a miss that proves nothing; see [Goal.SpoiledBy].
+const ButDisturbed = ", but the machine was disturbed"
 
 // Trial sums up the measurements of one offered rate.
 type Trial struct {
@@ -140,24 +146,28 @@ type Trial struct {
 	Achieved, Latency float64
 	// Why is the reason of the last of these, as "p99 was 7.4 ms"; "" if the goal was met.
 	Why string
+	// Slow reports that this reason is the latency alone.
+	Slow bool
 }
 
 func newTrial(rounds []*Result, goal Goal) Trial {
 	t := Trial{Rate: rounds[0].Rate}
 	var achieved, latencies [len(t.Counts)][]float64
 	var reasons [len(t.Counts)]string
+	var slow [len(t.Counts)]bool
 	for _, r := range rounds {
 		outcome, why := goal.judge(r)
+		tooSlow := why == goal.TooSlow(goal.latency(r))
 		if goal.SpoiledBy(r) {
 			t.Disturbed++
-			outcome, why = Unknown, why+", but the machine was disturbed"
+			outcome, why = Unknown, why+ButDisturbed
 		} else {
 			t.Counts[outcome]++
 		}
 		t.InFull = t.InFull || r.inFull()
 		achieved[outcome] = append(achieved[outcome], r.PutPerS)
 		latencies[outcome] = append(latencies[outcome], goal.latency(r))
-		reasons[outcome] = why
+		reasons[outcome], slow[outcome] = why, tooSlow
 	}
 	switch {
 	case t.Counts[Met] > t.Counts[Missed]:
@@ -166,6 +176,7 @@ func newTrial(rounds []*Result, goal Goal) Trial {
 		t.Outcome = Missed
 	}
 	t.Achieved, t.Latency, t.Why = Median(achieved[t.Outcome]), Median(latencies[t.Outcome]), reasons[t.Outcome]
+	t.Slow = slow[t.Outcome]
 	return t
 }
 

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/millrace/millrace/internal/charset"
 )
 
 // ReadFile reads a file or pipe of up to bytesMax bytes.
@@ -75,15 +75,12 @@ func ReadText(name string, bytesMax int64) ([]byte, error) {
 	return nil, &FileError{File: name, Line: Line(text, bytes.IndexRune(text, utf8.RuneError)), Problem: "not UTF-8, want the file saved in that encoding"}
 }
 
-// Text converts UTF-16 with a byte order mark to UTF-8 and all line ends to "\n". It removes all
-// marks: joined files have one at each beginning. For data that is not text it returns a
-// [FileError].
+// Text converts UTF-16 and UTF-32 with a byte order mark to UTF-8 and all line ends to "\n". It
+// removes all marks: joined files have one at each beginning. For data that is not text it returns
+// a [FileError].
 func Text(file string, data []byte) ([]byte, error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
-	if err != nil {
-		return nil, &FileError{File: file, Problem: err.Error()}
-	}
-	if mark := []byte("\ufeff"); bytes.Contains(text, mark) {
+	text := charset.Decode(data)
+	if mark := []byte(charset.Mark); bytes.Contains(text, mark) {
 		text = bytes.ReplaceAll(text, mark, nil)
 	}
 	if bytes.IndexByte(text, '\r') >= 0 {

@@ -17,7 +17,8 @@ func TestLinesAreCleanHoweverTheFileWasSaved(t *testing.T) {
 	} {
 		files := [][]byte{[]byte(text)}
 		for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-			for _, units := range []any{utf16.Encode([]rune(text)), []rune(text)} {
+			marked := []rune("\ufeff" + text)
+			for _, units := range []any{utf16.Encode(marked), marked} {
 				file, err := binary.Append(nil, order, units)
 				if err != nil {
 					t.Fatal(err)
@@ -36,6 +37,7 @@ func TestLinesAreCleanHoweverTheFileWasSaved(t *testing.T) {
 func TestLinesKeepOtherBytes(t *testing.T) {
 	for text, want := range map[string]string{
 		"a\x00\nb\x00\n": "a\x00|b\x00", "\x01\x00\x02\x00": "\x01\x00\x02\x00", "caf\xe9\na\rb\n": "caf\xe9|a\rb", "": "",
+		"\ufeffcaf\xe9": "caf\xe9",
 	} {
 		if got := joined([]byte(text)); got != want {
 			t.Errorf("%q has the lines %q, want %q", text, got, want)

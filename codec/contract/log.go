@@ -6,11 +6,9 @@ import "github.com/millrace/millrace/codec"
 // from any goroutine, concurrently with each other and with those of its groups. Package
 // engine/storagetest tests an implementation.
 //
-// The node also uses RememberPeer as a small key-value store, for its cluster fingerprint, epochs,
-// floor and peer addresses (docs/design.md defines these terms). It stores these records under
-// synthetic node IDs: 0, and IDs with bit 63 set. Their values are 16 arbitrary bytes, possibly all
-// zero, and are overwritten over time. A Log must store every ID and value unchanged and return
-// them from Peers. It must not validate them, or drop IDs that are not in the membership.
+// Besides entries, a Log has one small table, from 8-byte keys to 16-byte values. RememberPeer
+// writes a row, and Peers reads all rows. The node keeps what it knows about its peers and its
+// cluster there. Any key and any value may occur, zero included, so a Log must not interpret them.
 //
 // # Optional methods
 //
@@ -55,12 +53,12 @@ type Log interface {
 	// Incarnation returns the random identity that was created together with the log.
 	Incarnation() codec.Incarnation
 
-	// Peers returns the latest value that RememberPeer stored for each ID.
+	// Peers returns the table: the latest value that RememberPeer stored under each key.
 	Peers() map[codec.NodeID]codec.Incarnation
 
-	// RememberPeer stores a peer's incarnation durably, and calls done once, on any goroutine,
+	// RememberPeer stores a row of the table durably, and calls done once, on any goroutine,
 	// possibly before it returns. done doesn't block.
-	RememberPeer(id codec.NodeID, incarnation codec.Incarnation, done func(error))
+	RememberPeer(key codec.NodeID, value codec.Incarnation, done func(error))
 
 	// Group opens one group's part and returns the state found in it. The log calls flushed(seq,
 	// nil), on any goroutine, once every write up to seq is durable. A call with an error is the

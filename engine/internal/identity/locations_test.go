@@ -50,9 +50,11 @@ func TestInvalidLocations(t *testing.T) {
 	b.Registry().SetLocator(func(codec.Node, string) (_, _ string) { return "10.0.0.9:7001", "10.0.0.9:7001" })
 	b.Registry().Locate(codec.Node{ID: 2, Address: "10.0.0.2:7001"})
 	for what, change := range map[string]func(map[codec.NodeID]codec.Incarnation){
-		"a rest that is lost": func(known map[codec.NodeID]codec.Incarnation) { delete(known, madeUpID(2, kindAddress+1)) },
+		"a rest that is lost": func(known map[codec.NodeID]codec.Incarnation) {
+			delete(known, codec.NodeID(keyOf(codec.NodeID(2), kindAddress+1)))
+		},
 		"a rest that is older": func(known map[codec.NodeID]codec.Incarnation) {
-			known[madeUpID(2, kindAddress+1)] = codec.Incarnation{'x'}
+			known[codec.NodeID(keyOf(codec.NodeID(2), kindAddress+1))] = codec.Incarnation{'x'}
 		},
 		"another disk of the id": func(known map[codec.NodeID]codec.Incarnation) { known[2] = codec.Incarnation{3} },
 	} {

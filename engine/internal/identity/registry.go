@@ -28,6 +28,7 @@ const (
 type Registry struct {
 	self   codec.NodeID
 	log    Log
+	table  table
 	locate Locator // nil if unknown
 
 	// rollbacks counts the processes that were told that this disk was rolled back. Every round
@@ -49,7 +50,7 @@ type Registry struct {
 	nodes         map[codec.NodeID]*node             // including this one
 	lastSeen      map[codec.NodeID]codec.Incarnation // the incarnation with which each member last tried to connect
 	locations     map[codec.NodeID]place             // where to look for members; see locations.go
-	records       map[codec.NodeID]codec.Incarnation // see v1.go
+	records       map[key]value                      // see v1.go
 	// highestGroup is the highest group that was opened, or is in the log if knowsGroups is set.
 	highestGroup codec.GroupID
 	knowsGroups  bool
@@ -72,8 +73,11 @@ type Log interface {
 
 // NewRegistry returns the registry of a process, with what its log has saved.
 func NewRegistry(self codec.NodeID, log Log) *Registry {
-	r := &Registry{self: self, log: log, nodes: map[codec.NodeID]*node{}, lastSeen: map[codec.NodeID]codec.Incarnation{}}
-	saved := map[codec.NodeID]codec.Incarnation{self: log.Incarnation()}
+	r := &Registry{
+		self: self, log: log, table: table{log},
+		nodes: map[codec.NodeID]*node{}, lastSeen: map[codec.NodeID]codec.Incarnation{},
+	}
+	saved := loaded{self: log.Incarnation()}
 	maps.Copy(saved, log.Peers())
 	r.takeRecords(saved)
 	r.takeLocations(saved)

@@ -104,7 +104,7 @@ func TestRouteOfAWrite(t *testing.T) {
 		if g.reconnect(); c.apart {
 			g.disconnect(follower.id, leader.id)
 		}
-		c.u.r = &follower.common
+		c.u.r, c.u.silence, c.u.removal = &follower.common, &follower.silence, &follower.removal
 		if got := c.u.route(&c.leaderWait); got != c.want {
 			t.Errorf("%s: route %d, want %d", c.state, got, c.want)
 		}

@@ -332,7 +332,16 @@ func (s *run) rots(id codec.LogID) {
 // without knowing that it is committed.
 func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 	from := n.s.nodes[n.rng.IntN(len(n.s.nodes))]
-	if n.witness || n.fromEarlierCluster || from.fromEarlierCluster || from == n || !from.up || from.witness || n.s.faults.on[ClassReversion] || n.s.healing || n.snapshotDamaged || from.snapshotDamaged || st.Vote.IsZero() {
+	switch {
+	case from == n || !from.up:
+		return snapshot.Info{}
+	case !n.sharesSnapshots() || !from.sharesSnapshots():
+		return snapshot.Info{}
+	case st.Vote.IsZero(): // a snapshot in a new directory is an import
+		return snapshot.Info{}
+	case n.s.faults.on[ClassReversion]: // not in runs whose disks may go back
+		return snapshot.Info{}
+	case n.s.healing: // operators leave the cluster alone now
 		return snapshot.Info{}
 	}
 	info, ok := from.snaps.Store().Newest()
@@ -350,6 +359,11 @@ func (n *node) copyNewestSnapshot(st *codec.LogState) (given snapshot.Info) {
 	}
 	info.Past = codec.Past{} // the file has no digest, so this node has yet to store one
 	return info
+}
+
+// sharesSnapshots reports whether a node's snapshots hold the whole state of this cluster, undamaged.
+func (n *node) sharesSnapshots() bool {
+	return !n.witness && !n.fromEarlierCluster && !n.snapshotDamaged
 }
 
 func (n *node) copySnapshot(from *node, info snapshot.Info) error {

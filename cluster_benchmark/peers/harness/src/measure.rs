@@ -244,7 +244,8 @@ fn report<C: Cluster>(
             "acknowledged": verdict.acknowledged, "unknown": verdict.unknown, "applied": verdict.applied, "state_hash": verdict.hashes,
             "ok": verdict.ok, "reasons": verdict.reasons, "unproven": verdict.unproven,
         },
-        "invalid": invalid, "interrupted": interrupted, "series": Value::Array(series), "histogram": encode(&recorder.total),
+        "invalid": invalid, "generator_at_fault": ops > 0 && !behind.is_empty(),
+        "interrupted": interrupted, "series": Value::Array(series), "histogram": encode(&recorder.total),
     });
     if s.processes {
         // This process has the node that must lead, and the others have one follower each.
