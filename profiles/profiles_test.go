@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/builtin"
 )
 
 func TestEveryFileIsListed(t *testing.T) {
@@ -16,13 +18,13 @@ func TestEveryFileIsListed(t *testing.T) {
 	for _, f := range found {
 		names = append(names, strings.TrimSuffix(f, ".yaml"))
 	}
-	listed := Names()
+	listed := builtin.Profiles()
 	slices.Sort(listed)
 	if !slices.Equal(names, listed) {
 		t.Errorf("files are %v, listed are %v", names, listed)
 	}
 	for _, n := range listed {
-		if data, err := Read(n); err != nil || len(data) == 0 {
+		if data, err := builtin.Profile(n); err != nil || len(data) == 0 {
 			t.Errorf("read %s: %d bytes, %v", n, len(data), err)
 		}
 	}
@@ -30,7 +32,7 @@ func TestEveryFileIsListed(t *testing.T) {
 
 func TestUnknownProfile(t *testing.T) {
 	for _, name := range []string{"slow", "", "../quick", "quick.yaml", "a/quick"} {
-		if _, err := Read(name); err == nil || !strings.Contains(err.Error(), "known: quick, minimized, durable, latency") {
+		if _, err := builtin.Profile(name); err == nil || !strings.Contains(err.Error(), "known: quick, minimized, durable, latency") {
 			t.Errorf("read %q: %v, want an error that names the profiles", name, err)
 		}
 	}

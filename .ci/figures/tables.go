@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
-	"github.com/millrace/millrace/profiles"
+	"github.com/millrace/millrace/internal/builtin"
+	_ "github.com/millrace/millrace/profiles" // for package builtin
 )
 
 // tables has the function that makes each block of the pages.
@@ -70,7 +71,7 @@ var comparedRows = map[string][2]string{
 func million(d *data) string {
 	const set = "million"
 	t := newTable("`./bench.sh run million`", "writes per second", "p50", "p99")
-	text, unread := profiles.Read(set)
+	text, unread := builtin.Profile(set)
 	plan, err := setting.ParseProfile(set, set, text)
 	d.missing = errors.Join(d.missing, unread, err)
 	for _, part := range plan.Parts() {

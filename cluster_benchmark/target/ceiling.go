@@ -122,12 +122,13 @@ func (c *ceiling) answer(b *pipeline.Batch) {
 }
 
 // Proposer returns the intake.
-func (c *ceiling) Proposer() (load.Proposer, error) { return intake{c.intake}, nil }
+func (c *ceiling) Proposer() (load.Proposer, error) { return Intake{c.intake}, nil }
 
-// intake is a [load.Proposer] without an engine around it.
-type intake struct{ *pipeline.Intake }
+// Intake is a [load.Proposer] without an engine around it.
+type Intake struct{ *pipeline.Intake }
 
-func (in intake) ProposeAsync(data []byte, fn func(contract.Result, error)) error {
+// ProposeAsync implements [load.Proposer].
+func (in Intake) ProposeAsync(data []byte, fn func(contract.Result, error)) error {
 	return in.SubmitAsync(context.Background(), &pipeline.Proposal{Data: data}, fn)
 }
 

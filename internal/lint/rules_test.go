@@ -69,13 +69,13 @@ var mayImport = map[string][]string{
 	"examples/ledger/...":         withLowerLayers("engine", "engine/admin", "engine/metrics", "engine/storagetest", "examples/ledger/..."),
 	"examples/ledger/bench":       {"cluster_benchmark/workload", "engine", "examples/ledger/accounts"},
 
-	// The benchmark suite. Programs import only its package workload, which must add no
-	// dependencies.
-	"cluster_benchmark/workload":         {"cluster_benchmark/own", "codec/..."},
+	// The benchmark suite. Programs import only its package workload, which must not link
+	// the rest.
+	"cluster_benchmark/workload":         {"cluster_benchmark/own", "codec/...", "internal/charset"},
 	"cluster_benchmark/own":              {"codec/...", "internal/brief"},
 	"cluster_benchmark/...":              withLowerLayers("cluster_benchmark/...", "engine/...", "profiles"),
 	"cluster_benchmark/peers/events/...": withLowerLayers("cluster_benchmark/...", "engine", "examples/events/..."),
-	"profiles/...":                       {"internal/brief"},
+	"profiles/...":                       {"internal/builtin"},
 }
 
 // pureLayer is the code that is a function of its inputs, so that the simulator can replay it.

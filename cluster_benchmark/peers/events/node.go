@@ -18,7 +18,7 @@ import (
 
 // node implements [peers.Standalone]. Clients call the engine directly, as for the target millrace.
 type node struct {
-	*engine.Raft
+	target.Direct
 	machine *machine
 }
 
