@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 S2 is a stored format, and its successor writes another
+
 package codec
 
 import (

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Term is a Raft term (Raft 5.1). The first is 1; 0 means none.
+// Term is a Raft term (Raft 5.1); 0 means none. Terms grow, but are not consecutive: a new one is
+// usually the time in milliseconds since 1970, and so needs more than 32 bits.
 type Term uint64
 
 // Index is the position of an entry in the log. The first is 1; 0 means none.

@@ -27,7 +27,7 @@
 //   - [FateOf] says whether a failed write may still take effect, and [ClassOf] what to do about an
 //     error: retry, ask the leader, or give up.
 //   - [Snapshotter] is a state machine that can be saved. Without it, the log grows forever.
-//   - [Raft.Close] stops the node.
+//   - [Raft.Close] stops the node. Stop your server first, and then close the pool.
 //
 // What a program implements or receives, such as StateMachine, Result, the events and most errors,
 // is declared in package [contract]. Read its methods and fields there; this package has the same
@@ -64,7 +64,7 @@
 //   - [Raft.Submit] makes one attempt, and waits until the entry is applied. Use it for the options
 //     of a [Proposal], or for writes that may safely take effect twice.
 //   - [Raft.SubmitAsync] calls a function instead. Use it with hundreds of writes in flight, as in
-//     a pipelining server or for bulk writes. A leader's failure can leave all their outcomes
+//     a pipelining server or an import. A leader's failure can leave all their outcomes
 //     unknown.
 //
 // [Raft.ProposeOnce] always forwards. Use it if remote clients number and retry their own commands.
@@ -72,6 +72,7 @@
 // The other calls work only on the leader:
 //
 //   - [Raft.Propose] is Submit without options.
+//   - Submit and SubmitAsync with [Proposal].Bulk let other writes go first.
 //   - [Raft.ProposeBatch] writes several entries and waits for all. It is not atomic.
 //
 // The fastest way to write is to put several commands in one entry, which Apply splits.

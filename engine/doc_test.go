@@ -112,6 +112,9 @@ func checkDocLinks(t *testing.T, dir string) {
 				}
 				for _, m := range docLink.FindAllStringSubmatch(strings.TrimPrefix(c.Text, "//"), -1) {
 					name, names := m[1], own
+					if imports[name] != "" {
+						continue // a link to a package
+					}
 					if pkg, rest, qualified := strings.Cut(name, "."); qualified {
 						if path := imports[pkg]; path != "" {
 							local, ours := strings.CutPrefix(path, modulePrefix)

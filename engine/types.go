@@ -122,7 +122,7 @@ type (
 	// QuorumKind is the kind of a [QuorumSystem].
 	QuorumKind = codec.QuorumKind
 
-	// Term is a Raft term. The first is 1.
+	// Term is a Raft term. Terms grow, but are not consecutive, and need more than 32 bits.
 	Term = codec.Term
 
 	// Index is the position of an entry in the log. The first is 1.

@@ -1,7 +1,7 @@
 // Package contract declares the interfaces that a program implements, and the results, events and
-// errors that it receives. Package engine has all of them under the same names, so programs read
-// this package and import that one. Names in this documentation that have no link, such as Config
-// and Raft, are those of package engine.
+// errors that it receives. Package engine has all that programs need under the same names, so
+// programs read this package and import that one. Names in this documentation that have no link,
+// such as Config and Raft, are those of package engine.
 //
 //   - State machines: [StateMachine] with [Result], and [Snapshotter] with [SnapshotSource]. Every
 //     program implements these.

@@ -40,7 +40,7 @@ const (
 	EventStatesDiverged                       // [StatesDiverged]
 	EventRejoined                             // [Rejoined]
 
-	EventKindEnd // one more than the last kind
+	EventKindEnd // one more than the last kind; not for programs
 )
 
 var eventNames = [...]string{

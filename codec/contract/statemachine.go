@@ -125,11 +125,11 @@ type Ticker interface {
 // a changed Apply would also change the past. Keep the old rule instead, and choose between the two
 // by [codec.Entry].RuleVersion.
 //
-// A group has one version at a time. Once all members have a newer one, the leader raises it by an
-// entry, and the commands after that entry have it. A member that is down holds it back until it
-// returns or is removed, and so does Config.RuleVersionMax. A witness does not. The version never
-// falls, and exports, Import and Recover keep it. A state machine that is not Versioned has only
-// version 1.
+// A group has one version at a time, and a new group begins with the newest that all its members
+// have. Once all members have a newer one, the leader raises it by an entry, and the commands after
+// that entry have it. A member that is down holds it back until it returns or is removed, and so
+// does Config.RuleVersionMax. A witness does not. The version never falls, and exports, Import and
+// Recover keep it. A state machine that is not Versioned has only version 1.
 //
 // Snapshots must work across versions too. While the group has a version, every program that has it
 // must be able to restore them.
@@ -182,12 +182,13 @@ func (c Comparison) String() string {
 
 // The comparisons. Records store the numbers of CompareResults and CompareDigests.
 const (
-	// CompareDefault is CompareResults for a program that has not promised equal results.
+	// CompareDefault is the zero value of Config.Compare. It compares results, but unlike
+	// CompareResults it lets a follower that differs run on.
 	CompareDefault Comparison = iota
 	// Package engine documents these three.
 	CompareResults
 	CompareDigests
 	CompareOff
-	// CompareAsRecorded compares whatever the newest record or snapshot has. It is for replays.
+	// CompareAsRecorded is not for programs. An offline replay compares whatever was recorded.
 	CompareAsRecorded
 )

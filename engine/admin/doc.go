@@ -55,11 +55,11 @@
 //	POST /millrace/v1/lift-floor   [LiftFloor], such as {}               [FloorLifted], from any node
 //	POST /millrace/v1/delete-group?group=2  [DeleteGroup]                [GroupDeleted], from each host; see [Config].DeleteGroup
 //
-// Every response with a status other than 200 contains a [Failure]. JSON requests describe the
-// desired result, so they are safe to repeat. After at most five seconds, the handler responds that
-// the work is still in progress, and the next request continues it. Repeat a request until it
-// succeeds, or until the class is "refused" or "broken". If the leader has changed, send it to the
-// new one.
+// To these requests, every response with a status other than 200 contains a [Failure]. JSON
+// requests describe the desired result, so they are safe to repeat. After at most five seconds, the
+// handler responds that the work is still in progress, and the next request continues it. Repeat a
+// request until it succeeds, or until the class is "refused" or "broken". If the leader has
+// changed, send it to the new one.
 //
 // Behind a load balancer, name the node that a request is for, as in ?cluster=orders&node=2. Any
 // other node answers 421, and does nothing.

@@ -34,6 +34,7 @@ func CompressUnbounded(dst, src []byte, a Algorithm) []byte {
 	case S2:
 		n := len(dst)
 		dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
+		//lint:ignore SA1019 S2 is a stored format, and its successor writes another
 		return dst[:n+len(s2.Encode(dst[n:cap(dst)], src))]
 	case Zstd:
 		return compressZstd(dst, src)

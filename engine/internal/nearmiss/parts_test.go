@@ -81,7 +81,6 @@ func TestOptionalMethodsOfTheDefaults(t *testing.T) {
 
 type (
 	embedsLog       struct{ contract.Log }
-	embedsGroupLog  struct{ contract.GroupLog }
 	embedsTransport struct{ contract.Transport }
 	embedsFiles     struct{ storage.FileLog }
 	listsHalf       struct{ contract.Log }

@@ -18,10 +18,10 @@ var alwaysFree = map[string]string{
 
 	// Calls and sessions.
 	"calls.Limit":           "running",
-	"engine.SessionPool":    "running waiting probing",
-	"engine.poolSlot":       "calls",
-	"engine.pooledSession":  "open results listed",
-	"engine.sharedSessions": "byID",
+	"client.Pool":           "running waiting probing",
+	"client.poolSlot":       "calls",
+	"client.pooledSession":  "open results listed",
+	"client.SharedSessions": "byID",
 	"watch.Hub":             "waiting",
 	"event.Hub":             "live streams",
 
@@ -43,7 +43,7 @@ var alwaysFree = map[string]string{
 // freeWhenIdle lists the fields that a closed node may leave to the garbage collector. If one
 // of them also counts toward a total of the host, alwaysFree covers that.
 var freeWhenIdle = map[string]string{
-	"engine.readGate":      "open",
+	"live.readGate":        "open",
 	"node.Mailbox":         "forwardBytes mail.bytes",
 	"node.Stages":          "open",
 	"pipeline.Applier":     "bytes queue restores",
@@ -79,7 +79,7 @@ var freeWhenIdle = map[string]string{
 
 // onePerGroup lists the fields that may have an element for each open group, and no more.
 var onePerGroup = map[string]string{
-	"engine.Host":       "groups",
+	"live.Host":         "groups",
 	"host.Network":      "members",
 	"host.Timers":       "heap",
 	"identity.Registry": "groupMetadata",
@@ -228,7 +228,7 @@ func (a *audit) inspect(o object) {
 	}
 	// A type that is in none of the tables must be added to auditedTypes, or it never gets here.
 	switch o.name {
-	case "engine.SessionPool":
+	case "client.Pool":
 		a.want(o, "idle", o.amount("slots"))
 		if a.isPoolClosed {
 			a.want(o, "users", 0)

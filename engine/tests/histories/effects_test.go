@@ -29,7 +29,7 @@ func TestSessionsThatEnd(t *testing.T) {
 		}
 	})
 	for _, a := range []action{once, do} {
-		for _, err := range []string{"*session.ExpiredError", "*session.AnsweredError"} {
+		for _, err := range []string{"*contract.SessionExpiredError", "*contract.SessionAnsweredError"} {
 			w.events = append(w.events, a.name+": "+err+" without effect", a.name+": "+err+" after an effect")
 		}
 	}

@@ -27,8 +27,8 @@ func TestHeldWrites(t *testing.T) {
 		parts: []func(*cluster){meetBoth},
 		events: []string{
 			"held stream reached a later leadership", "unknown write lost",
-			"late command: *session.ExpiredError without effect",
-			retryName + ": *session.ExpiredError after an effect",
+			"late command: *contract.SessionExpiredError without effect",
+			retryName + ": *contract.SessionExpiredError after an effect",
 		},
 	})
 }

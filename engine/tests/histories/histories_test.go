@@ -72,7 +72,7 @@ func TestHistories(t *testing.T) {
 
 func TestWithoutAdmission(t *testing.T) {
 	parts := []func(*cluster){(*cluster).meetFaults, (*cluster).meetCrowds}
-	events := []string{"leader changed", "batch of dozens", "*pipeline.BusyError", "unknown write applied"}
+	events := []string{"leader changed", "batch of dozens", "*contract.BusyError", "unknown write applied"}
 	// These seeds have what the sample of TestHistories lacks: five nodes, reads without leases,
 	// and other faults for the crowds.
 	for name, w := range map[string]workload{
@@ -228,7 +228,7 @@ func allEvents() []string {
 		"leader changed", "leadership transferred", "snapshot installed", "start from a snapshot",
 		"callback during Close", "Committed called", "read by lease", "ReadStale was stale",
 		"unknown write applied", "unknown write lost", "retry of an applied command", "bulk write overtaken",
-		"*pipeline.BusyError", "*pipeline.OverloadError", "*pipeline.ContextError", "*engine.LagError",
+		"*contract.BusyError", "*contract.OverloadError", "*contract.ContextError", "*contract.LagError",
 		"*replica.NotLeaderError", "*replica.LeadershipError", "*replica.QuorumError",
 
 		// Forwarding and serving.
@@ -242,7 +242,7 @@ func allEvents() []string {
 		// Sessions.
 		"session full", "result too large for its session", "more calls than the pool has sessions",
 		"answer cut off", "write succeeded after a long fault", "write succeeded after several faults",
-		"late command: *session.ExpiredError without effect", "held stream reached a later leadership",
+		"late command: *contract.SessionExpiredError without effect", "held stream reached a later leadership",
 	}
 	for _, a := range actions {
 		events = append(events, a.name+" on a leader")

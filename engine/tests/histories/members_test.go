@@ -23,7 +23,7 @@ func TestChangingMembers(t *testing.T) {
 			"write through a witness", "read refused by a witness",
 			"start from the state on disk", "snapshot installed on disk",
 			"power cut lost state", "power cut kept unsynced state",
-			"late command: *session.ExpiredError without effect",
+			"late command: *contract.SessionExpiredError without effect",
 		},
 	})
 }

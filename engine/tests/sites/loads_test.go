@@ -105,12 +105,13 @@ func smallSegments(x trial) (site.Call, time.Duration) {
 }
 
 func inSession(x trial) (site.Call, time.Duration) {
-	session, err := x.Start(3)[0].OpenSession(x.t.Context())
+	leader := x.Start(3)[0]
+	session, err := leader.OpenSession(x.t.Context())
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	return func(ctx context.Context) error {
-		_, err := x.Start(3)[0].Submit(ctx, engine.Proposal{Data: make([]byte, 128), Session: session})
+		_, err := leader.Submit(ctx, engine.Proposal{Data: make([]byte, 128), Session: session})
 		return err
 	}, x.spec.Latency()
 }

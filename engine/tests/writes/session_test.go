@@ -296,18 +296,18 @@ func TestFailedAttemptLeavesNothingOpen(t *testing.T) {
 
 func TestSessionStateThatCannotBe(t *testing.T) {
 	t.Parallel()
+	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
 	for _, state := range []engine.SessionState{
 		{}, {ID: 1}, {Next: 1}, {ID: 1 << 63, Next: 1}, {ID: 1, Next: 3, Open: []uint64{3}}, {ID: 1, Next: 9, Open: []uint64{2, 2}},
 		{ID: 1, Next: 9, Open: []uint64{0}}, {ID: 1, Next: 1031, Open: []uint64{6, 1030}},
 	} {
-		if _, err := engine.ResumeSession(nil, state); !errors.As(err, new(*engine.ArgumentError)) {
+		if _, err := engine.ResumeSession(r, state); !errors.As(err, new(*engine.ArgumentError)) {
 			t.Errorf("%+v: %v, want an ArgumentError", state, err)
 		}
 	}
-	if _, err := engine.ResumeSession(nil, engine.SessionState{ID: 1, Next: 1031, Open: []uint64{6, 1029}}); err != nil {
+	if _, err := engine.ResumeSession(r, engine.SessionState{ID: 1, Next: 1031, Open: []uint64{6, 1029}}); err != nil {
 		t.Errorf("1024 serials, the first and the last open: %v", err)
 	}
-	r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
 	if _, err := r.Submit(t.Context(), engine.Proposal{Serial: 4}); !errors.As(err, new(*engine.ArgumentError)) {
 		t.Errorf("a serial without a session: %v", err)
 	}

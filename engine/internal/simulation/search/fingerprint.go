@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/replica"
 )
 
 // Two states of a node are merged if their fingerprints are equal. A fingerprint covers every field
@@ -28,9 +29,10 @@ var treatments = map[treatment]map[string]string{
 	ignored: {
 		// Settings, references to other parts, scratch space, statistics, what follows from other
 		// fields or the disk, and parts that decide nothing about votes and entries.
-		"Replica": "cfg metadata log intake applier streams snapshots observer now expected deadline " +
-			"tickNotBefore status publishedStatus work admitting proposals times apply applyWatch forwarding " +
-			"relay upstream announcing serving compare disk silence malformed in out logWrite lost peers",
+		"Replica": "admitting proposals times apply applyWatch forwarding relay upstream announcing serving " +
+			"compare disk silence",
+		"common": "cfg metadata log intake applier streams snapshots observer now expected deadline " +
+			"tickNotBefore status publishedStatus work malformed in out logWrite lost peers parts",
 		"reads":        "applying sweepAt",
 		"removal":      "number",
 		"members":      "connected moves",
@@ -62,8 +64,7 @@ var treatments = map[treatment]map[string]string{
 }
 
 func treatmentOf(owner reflect.Type, field reflect.StructField) treatment {
-	// Each part of a replica refers back to it.
-	if field.Name == "r" || field.Name == "_" {
+	if field.Name == "_" || pointsToPart(field.Type) {
 		return ignored
 	}
 	for how, types := range treatments {
@@ -72,6 +73,17 @@ func treatmentOf(owner reflect.Type, field reflect.StructField) treatment {
 		}
 	}
 	return whole
+}
+
+// pointsToPart reports whether a type points to a part of a replica. Each part counts once, where
+// the replica holds it.
+func pointsToPart(t reflect.Type) bool {
+	for part := range reflect.TypeFor[replica.Replica]().Fields() {
+		if t == reflect.PointerTo(part.Type) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasher computes fingerprints by reflection.
