@@ -229,7 +229,7 @@ func allEvents() []string {
 		"callback during Close", "Committed called", "read by lease", "ReadStale was stale",
 		"unknown write applied", "unknown write lost", "retry of an applied command", "bulk write overtaken",
 		"*contract.BusyError", "*contract.OverloadError", "*contract.ContextError", "*contract.LagError",
-		"*replica.NotLeaderError", "*replica.LeadershipError", "*replica.QuorumError",
+		"*contract.NotLeaderError", "*contract.LeadershipError", "*contract.QuorumError",
 
 		// Forwarding and serving.
 		"single call with a timeout", "batch of dozens", "full batch", "batch of commands", "batch with a condition",

@@ -19,7 +19,7 @@ func TestChangingMembers(t *testing.T) {
 		variesMembers: true,
 		events: []string{
 			"new node added", "voter removed", "voter demoted", "voter swapped",
-			"leader left the voters", "*replica.RemovedError", "retry of an applied command",
+			"leader left the voters", "*contract.RemovedError", "retry of an applied command",
 			"write through a witness", "read refused by a witness",
 			"start from the state on disk", "snapshot installed on disk",
 			"power cut lost state", "power cut kept unsynced state",
