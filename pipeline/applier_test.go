@@ -28,7 +28,7 @@ type journal struct {
 	gate    chan struct{} // if set, each Apply waits for a token
 }
 
-func (j *journal) Apply(entries []codec.Entry, results []contract.Result) error {
+func (j *journal) Apply(entries []Entry, results []Result) error {
 	if j.gate != nil {
 		<-j.gate
 	}
@@ -49,7 +49,7 @@ func (j *journal) Apply(entries []codec.Entry, results []contract.Result) error 
 	return nil
 }
 
-func newTestApplier(t testing.TB, sm contract.StateMachine, events ApplierEvents) *Applier {
+func newTestApplier(t testing.TB, sm StateMachine, events ApplierEvents) *Applier {
 	t.Helper()
 	a, err := NewApplier(sm, ApplierStart{}, events)
 	if err != nil {
@@ -66,7 +66,7 @@ func frameWith(t *testing.T, first codec.Index, entries ...string) (codec.Frame,
 	var mu sync.Mutex
 	var got []string
 	for _, e := range entries {
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte(e)}, func(r contract.Result, err error) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte(e)}, func(r Result, err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			got = append(got, fmt.Sprintf("%d:%s:%v", r.LogID.Index, r.Data, err))

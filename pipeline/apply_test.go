@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/session"
 )
 
@@ -26,7 +25,7 @@ func TestRetriesAmongNewCommands(t *testing.T) {
 				e = session.Entry{Op: session.OpRegister, Session: 1, Capacity: 1, BytesMax: 100}
 			}
 			p := Proposal{Kind: codec.EntrySession, Data: session.AppendEntry(nil, &e)}
-			if err := in.SubmitAsync(context.Background(), &p, func(r contract.Result, _ error) { got = append(got, string(r.Data)) }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &p, func(r Result, _ error) { got = append(got, string(r.Data)) }); err != nil {
 				t.Fatal(err)
 			}
 		}

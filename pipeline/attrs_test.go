@@ -12,7 +12,7 @@ import (
 
 func submit(t *testing.T, in *Intake, p Proposal) {
 	t.Helper()
-	if err := in.SubmitAsync(context.Background(), &p, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &p, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -22,7 +22,7 @@ func submit(t *testing.T, in *Intake, p Proposal) {
 func TestBatchesHoldEntriesOfTheSameAttrs(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameEntriesMax: 3})
 	lead := codec.LeaderID{Term: 7, Node: 2}
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("a")}, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("a")}, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	submit(t, in, Proposal{Data: []byte("b")})
@@ -93,7 +93,7 @@ func TestNoticesNameTheirEntries(t *testing.T) {
 func TestBusyErrorSaysWhatIsFull(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{BytesMax: 100})
 	submit(t, in, Proposal{Data: make([]byte, 50)})
-	err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 50)}, func(contract.Result, error) {})
+	err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 50)}, func(Result, error) {})
 	var busy *contract.BusyError
 	if !errors.Is(err, contract.ErrBusy) || !errors.As(err, &busy) || *busy != (contract.BusyError{What: "intake", Bytes: 50 + EntryOverhead, Limit: 100}) ||
 		err.Error() != fmt.Sprintf("intake holds %d of 100 bytes: busy", 50+EntryOverhead) {
@@ -109,7 +109,7 @@ func TestAttrsAllocateNothing(t *testing.T) {
 	}
 	in := newTestIntake(t, IntakeConfig{})
 	p := Proposal{Data: make([]byte, 100), Kind: codec.EntrySession, IfLeader: codec.LeaderID{Term: 1, Node: 1}}
-	fn := func(contract.Result, error) {}
+	fn := func(Result, error) {}
 	var batches []*Batch
 	round := func() {
 		for range 500 {

@@ -15,8 +15,8 @@ func BenchmarkBatch(b *testing.B) {
 	for _, entries := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("entries=%d", entries), func(b *testing.B) {
 			in := newTestIntake(b, IntakeConfig{})
-			data, results := make([]byte, 128), make([]contract.Result, entries)
-			fn := func(contract.Result, error) {}
+			data, results := make([]byte, 128), make([]Result, entries)
+			fn := func(Result, error) {}
 			first := codec.Index(1)
 			var batches []*Batch
 			b.ReportAllocs()
@@ -41,7 +41,7 @@ func BenchmarkBatch(b *testing.B) {
 // counting is a state machine that only counts entries.
 type counting struct{ entries int }
 
-func (c *counting) Apply(entries []codec.Entry, _ []contract.Result) error {
+func (c *counting) Apply(entries []Entry, _ []Result) error {
 	c.entries += len(entries)
 	return nil
 }

@@ -54,7 +54,7 @@ func TestEncodedOutlastsSeal(t *testing.T) {
 		if i%10 == 0 {
 			size = 50_000 // so that the next batches leave their buffers mostly empty
 		}
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: bytes.Repeat([]byte{byte(i)}, size)}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: bytes.Repeat([]byte{byte(i)}, size)}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		b := in.Take(nil)[0]

@@ -23,7 +23,7 @@ type keptJournal struct {
 	leaves      bool // Restore reads nothing
 }
 
-func (k *keptJournal) Snapshot() (contract.SnapshotSource, error) {
+func (k *keptJournal) Snapshot() (SnapshotSource, error) {
 	if k.panics == "Snapshot" {
 		panic("in Snapshot")
 	}
@@ -62,7 +62,7 @@ type disk struct {
 	syncErr error
 }
 
-func (d *disk) Apply(entries []codec.Entry, results []contract.Result) error {
+func (d *disk) Apply(entries []Entry, results []Result) error {
 	d.given = entries[len(entries)-1].ID
 	return d.keptJournal.Apply(entries, results)
 }
@@ -253,7 +253,7 @@ func TestCaptureIsExact(t *testing.T) {
 
 func TestWhatCannotBeCaptured(t *testing.T) {
 	for name, c := range map[string]struct {
-		sm    contract.StateMachine
+		sm    StateMachine
 		want  string
 		fatal bool
 	}{
@@ -295,7 +295,7 @@ func TestFailedRestoreStopsTheNode(t *testing.T) {
 	damaged := errors.New("damaged at its end")
 	base := codec.LogBase{ID: at(7)}
 	for name, c := range map[string]struct {
-		sm       contract.StateMachine
+		sm       StateMachine
 		base     codec.LogBase
 		sessions []byte
 		open     func() (io.ReadCloser, error)

@@ -1,16 +1,12 @@
 package pipeline
 
-import (
-	"io"
-
-	"github.com/millrace/millrace/codec"
-)
+import "io"
 
 // Collector takes the entries of kind [codec.EntryRestore], the parts of a state that is restored
 // through the log. The [Applier] calls it on its goroutine.
 type Collector interface {
 	// Collect takes the next of these entries and must not keep it. An error stops the node.
-	Collect(e codec.Entry) (Collected, error)
+	Collect(e Entry) (Collected, error)
 }
 
 // Collected is the effect of one part.

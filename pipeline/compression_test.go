@@ -12,7 +12,7 @@ import (
 // hoarder keeps the data of its entries without a copy.
 type hoarder struct{ datas [][]byte }
 
-func (h *hoarder) Apply(entries []codec.Entry, _ []contract.Result) error {
+func (h *hoarder) Apply(entries []Entry, _ []Result) error {
 	for _, e := range entries {
 		h.datas = append(h.datas, e.Data)
 	}
@@ -29,7 +29,7 @@ func TestOwnFramesAreNotUnpacked(t *testing.T) {
 	}
 	const size = 4096
 	for i, c := range []codec.Compression{codec.CompressionS2, codec.CompressionZstd, codec.CompressionNone} {
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: bytes.Repeat([]byte{byte(i)}, size)}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: bytes.Repeat([]byte{byte(i)}, size)}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		b := in.Take(nil)[0]
@@ -67,7 +67,7 @@ func TestUnpackedCopiesAreBounded(t *testing.T) {
 		var ends []func()
 		kept := 0
 		for i := range codec.Index(backlog) {
-			if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(contract.Result, error) {}); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(Result, error) {}); err != nil {
 				t.Fatal(err)
 			}
 			b := in.Take(nil)[0]

@@ -13,13 +13,13 @@ import (
 )
 
 // entrance is a call that proposes data. It passes its outcome to done.
-type entrance func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error))
+type entrance func(ctx context.Context, in *Intake, data []byte, done func(Result, error))
 
 func submitsAsync(p Proposal) entrance {
-	return func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
+	return func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
 		p.Data = data
 		if err := in.SubmitAsync(ctx, &p, done); err != nil {
-			done(contract.Result{}, err)
+			done(Result{}, err)
 		}
 	}
 }
@@ -28,12 +28,12 @@ func submitsAsync(p Proposal) entrance {
 // large entry. propose returns once the call has returned or is blocked.
 func eachEntrance(t *testing.T, test func(t *testing.T, data []byte, propose func(*Intake) <-chan error)) {
 	for name, enter := range map[string]entrance{
-		"Propose": func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
+		"Propose": func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
 			done(in.Propose(ctx, data))
 		},
-		"ProposeBatch": func(ctx context.Context, in *Intake, data []byte, done func(contract.Result, error)) {
+		"ProposeBatch": func(ctx context.Context, in *Intake, data []byte, done func(Result, error)) {
 			_, err := in.ProposeBatch(ctx, [][]byte{data[:1], data[1:]})
-			done(contract.Result{}, err)
+			done(Result{}, err)
 		},
 		"SubmitAsync": submitsAsync(Proposal{}),
 		"Bulk":        submitsAsync(Proposal{Bulk: true}),
@@ -46,7 +46,7 @@ func eachEntrance(t *testing.T, test func(t *testing.T, data []byte, propose fun
 					data := bytes.Repeat([]byte("x"), size)
 					test(t, data, func(in *Intake) <-chan error {
 						outcome := make(chan error, 2) // with room for a wrong second answer
-						go enter(t.Context(), in, data, func(_ contract.Result, err error) { outcome <- err })
+						go enter(t.Context(), in, data, func(_ Result, err error) { outcome <- err })
 						synctest.Wait()
 						return outcome
 					})
@@ -174,7 +174,7 @@ func TestContextEndsAfterAWaitAndAdmission(t *testing.T) {
 		in.Allow(Allowance{})
 		ctx, cancel := context.WithCancel(t.Context())
 		blocking, async := joinQueue(ctx, in, "a", 1), make(chan error, 2)
-		submitsAsync(Proposal{})(ctx, in, []byte("b"), func(_ contract.Result, err error) { async <- err })
+		submitsAsync(Proposal{})(ctx, in, []byte("b"), func(_ Result, err error) { async <- err })
 		in.Allow(Allowance{Room: 1 << 20})
 		cancel()
 		if err := <-blocking; !errors.As(err, new(*contract.UnknownError)) {

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestMixedKindsShareBatches: calls are words of a letter and a number. The letter is p for a plain
@@ -47,7 +46,7 @@ func submitWord(t *testing.T, in *Intake, word string) {
 	if word[0] == 's' || word[0] == 'S' {
 		p.Kind = codec.EntrySession
 	}
-	check := func(r contract.Result, err error) {
+	check := func(r Result, err error) {
 		if err != nil || string(r.Data) != word {
 			t.Errorf("%s is answered with %q, %v", word, r.Data, err)
 		}
@@ -70,10 +69,10 @@ func answerWords(t *testing.T, b *Batch) string {
 		t.Fatal(err)
 	}
 	var words []string
-	var results []contract.Result
+	var results []Result
 	for _, e := range entries {
 		words = append(words, string(e.Data))
-		results = append(results, contract.Result{LogID: e.ID, Data: e.Data})
+		results = append(results, Result{LogID: e.ID, Data: e.Data})
 	}
 	b.Answer(results)
 	return strings.Join(words, " ")

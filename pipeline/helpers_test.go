@@ -30,7 +30,7 @@ func takeLarge(t *testing.T, seed byte, n int) (*Intake, []*Batch) {
 		if i/2%4 == 3 {
 			_, _ = random.Read(data) // never fails
 		}
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(Result, error) {}); err != nil {
 			t.Error(err)
 		}
 	}

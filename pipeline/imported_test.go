@@ -6,12 +6,11 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 // restoreHook is a state machine that calls a function in Restore.
 type restoreHook struct {
-	contract.Snapshotter
+	Snapshotter
 	call func()
 }
 

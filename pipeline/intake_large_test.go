@@ -27,14 +27,14 @@ func TestLargeEntriesAreCopiedApart(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	large := func() {
-		ended <- in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 100_000)}, func(contract.Result, error) {})
+		ended <- in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 100_000)}, func(Result, error) {})
 	}
 	go large()
 	for in.Bytes() == 0 {
 		runtime.Gosched()
 	}
 	small := in.Bytes()
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("small")}, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("small")}, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	if got := in.Take(nil); len(got) != 1 || got[0].Entries() != 1 || got[0].Bytes() > 1000 || in.Bytes() != small {

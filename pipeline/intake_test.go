@@ -52,9 +52,9 @@ func echo(t testing.TB, b *Batch, first codec.Index) codec.Index {
 	if err != nil {
 		t.Error(err)
 	}
-	results := make([]contract.Result, len(entries))
+	results := make([]Result, len(entries))
 	for i, e := range entries {
-		results[i] = contract.Result{LogID: e.ID, Data: bytes.Clone(e.Data)}
+		results[i] = Result{LogID: e.ID, Data: bytes.Clone(e.Data)}
 	}
 	b.Answer(results)
 	return first + codec.Index(len(entries))
@@ -106,8 +106,8 @@ func TestBatchIsAnsweredInOrderAcrossFrames(t *testing.T) {
 func TestProposeCopiesItsData(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	data := []byte("before")
-	got := make(chan contract.Result, 1)
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(r contract.Result, _ error) { got <- r }); err != nil {
+	got := make(chan Result, 1)
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: data}, func(r Result, _ error) { got <- r }); err != nil {
 		t.Fatal(err)
 	}
 	copy(data, "after!")
@@ -119,7 +119,7 @@ func TestProposeCopiesItsData(t *testing.T) {
 
 func TestBatchesCloseAtTheirLimits(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{FrameBytesMax: 200, FrameEntriesMax: 4})
-	ignore := func(contract.Result, error) {}
+	ignore := func(Result, error) {}
 	for range 9 {
 		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 10)}, ignore); err != nil {
 			t.Fatal(err)
@@ -142,10 +142,10 @@ func TestBatchesCloseAtTheirLimits(t *testing.T) {
 func TestFullIntakeBlocksOrIsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 100})
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 90)}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 90)}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 20)}, func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 20)}, func(Result, error) {}); !errors.Is(err, contract.ErrBusy) {
 			t.Fatalf("a full intake answered %v, want ErrBusy", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -182,7 +182,7 @@ func TestIntakesShareALimit(t *testing.T) {
 	flood, other := newTestIntake(t, IntakeConfig{FrameBytesMax: 10_000, Part: shared.Part()}), newTestIntake(t, IntakeConfig{Part: shared.Part()})
 	fill := func(in *Intake) {
 		for err := error(nil); err == nil; {
-			if err = in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 1000)}, func(contract.Result, error) {}); err != nil && !errors.Is(err, contract.ErrBusy) {
+			if err = in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 1000)}, func(Result, error) {}); err != nil && !errors.Is(err, contract.ErrBusy) {
 				t.Fatal(err)
 			}
 		}
@@ -245,7 +245,7 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 	if !errors.Is(err, codec.ErrTooLarge) || err.Error() != "proposal of 11 bytes, limit 10: too large" {
 		t.Fatalf("got %v", err)
 	}
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 11)}, func(contract.Result, error) {}); !errors.Is(err, codec.ErrTooLarge) {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 11)}, func(Result, error) {}); !errors.Is(err, codec.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 9), make([]byte, 9), make([]byte, 9)}); !errors.Is(err, codec.ErrTooLarge) {
@@ -259,7 +259,7 @@ func TestProposalAboveTheLimitIsRefused(t *testing.T) {
 func TestClosedIntakeRefusesAndWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{BytesMax: 10})
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 10)}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: make([]byte, 10)}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		got := make(chan error, 1)
@@ -308,7 +308,7 @@ func TestLostCallersLearnWhereTheirOwnEntriesStood(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	var got []codec.LogID
 	for range 3 {
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, func(_ contract.Result, err error) {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, func(_ Result, err error) {
 			var unknown *contract.UnknownError
 			if errors.As(err, &unknown) && errors.Is(err, contract.ErrStopped) {
 				got = append(got, unknown.LogID)
@@ -341,8 +341,8 @@ func TestNoAllocationPerEntry(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	data := make([]byte, 128)
 	answered := 0
-	fn := func(contract.Result, error) { answered++ }
-	results := make([]contract.Result, entries)
+	fn := func(Result, error) { answered++ }
+	results := make([]Result, entries)
 	var batches []*Batch
 	round := func() {
 		for range entries {
@@ -370,8 +370,8 @@ func TestNoAllocationPerEntry(t *testing.T) {
 func BenchmarkSubmitAsync(b *testing.B) {
 	in := newTestIntake(b, IntakeConfig{})
 	data := make([]byte, 128)
-	fn := func(contract.Result, error) {}
-	results := make([]contract.Result, 256)
+	fn := func(Result, error) {}
+	results := make([]Result, 256)
 	var batches []*Batch
 	b.ReportAllocs()
 	for n := 0; b.Loop(); n++ {
@@ -411,7 +411,7 @@ func TestAnswerAtTheEndOfItsContextCounts(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var in *Intake
 		in = newTestIntake(t, IntakeConfig{Wake: func() {
-			in.Take(nil)[0].Answer([]contract.Result{{Data: []byte("x")}})
+			in.Take(nil)[0].Answer([]Result{{Data: []byte("x")}})
 			cancel()
 		}})
 		if r, err := in.Propose(ctx, nil); err != nil || string(r.Data) != "x" {
@@ -426,7 +426,7 @@ func TestReadyWaitsForAsMuchAsIsAwaited(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	propose := func() (called bool) {
 		t.Helper()
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		select {
@@ -460,7 +460,7 @@ func TestCallsCountsAdmittedAndQueuedCalls(t *testing.T) {
 		if calls == 6 {
 			in.Allow(Allowance{}) // the rest wait in the queue
 		}
-		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(contract.Result, error) {}); err != nil {
+		if _, err := in.Enqueue(&Proposal{Bulk: calls == 8}, 0, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		if got := in.Calls(); got != calls {

@@ -156,7 +156,7 @@ func TestFailedSyncStopsTheNode(t *testing.T) {
 // completes a state at ".".
 type parts struct{ lines []string }
 
-func (p *parts) Collect(e codec.Entry) (Collected, error) {
+func (p *parts) Collect(e Entry) (Collected, error) {
 	switch line := string(e.Data); line {
 	case "no":
 		return Collected{Refusal: errors.New("refused")}, nil

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"sync/atomic"
 	"time"
-
-	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 // pace sizes the calls of Apply by their duration. With a slow state machine, smaller calls let
@@ -83,7 +80,7 @@ func (a *Applier) ApplyTime() time.Duration { return time.Duration(a.pace.total.
 func (a *Applier) Cut() { a.pace.cut.Store(true) }
 
 // give passes entries to the state machine, in several calls if it is slow.
-func (a *Applier) give(entries []codec.Entry, results []contract.Result) error {
+func (a *Applier) give(entries []Entry, results []Result) error {
 	for len(entries) > 0 {
 		if a.pace.cut.Load() {
 			return errCut

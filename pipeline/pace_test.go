@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 )
 
@@ -18,7 +17,7 @@ type database struct {
 	calls          []int         // number of entries in each
 }
 
-func (d *database) Apply(entries []codec.Entry, _ []contract.Result) error {
+func (d *database) Apply(entries []Entry, _ []Result) error {
 	d.calls = append(d.calls, len(entries))
 	time.Sleep(time.Duration(len(entries))*d.each + d.perCall + d.stall)
 	d.stall = 0

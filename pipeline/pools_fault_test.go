@@ -10,7 +10,6 @@ import (
 	"unsafe"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 // If an item enters its pool one statement too early, another user must run at exactly that point
@@ -114,7 +113,7 @@ func TestOutcomesAreNotSharedWhileTheyAreCleared(t *testing.T) {
 	outcomeSlices.Put(outcomes)
 
 	w := waiter{entries: 1, all: func([]Outcome, error) { tr.arm() }}
-	tr.runUntilFault(func() { w.answer([]contract.Result{{}}) })
+	tr.runUntilFault(func() { w.answer([]Result{{}}) })
 	for range otherUsers {
 		if outcomeSlices.Get() == outcomes {
 			t.Error("another user got the slice before it was cleared")

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 // All groups of a process share spareBuffers, batches and outcomeSlices. If one group returns an
@@ -131,9 +130,9 @@ func TestUsersOfBatchesAndOutcomesKeepTheirResults(t *testing.T) {
 		if err := sealAndCompare(b, want); err != nil {
 			return err
 		}
-		var results []contract.Result
+		var results []Result
 		for _, data := range want {
-			results = append(results, contract.Result{Data: data})
+			results = append(results, Result{Data: data})
 		}
 		b.Answer(results)
 		if !slices.EqualFunc(got, want, bytes.Equal) {

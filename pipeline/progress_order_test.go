@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 )
 
 func hasWoken(c <-chan struct{}) bool {
@@ -23,8 +22,8 @@ func hasWoken(c <-chan struct{}) bool {
 // forgetful is a state machine whose snapshots are empty.
 type forgetful struct{ journal }
 
-func (*forgetful) Snapshot() (contract.SnapshotSource, error) { return nil, io.EOF }
-func (*forgetful) Restore(io.Reader) error                    { return nil }
+func (*forgetful) Snapshot() (SnapshotSource, error) { return nil, io.EOF }
+func (*forgetful) Restore(io.Reader) error           { return nil }
 
 // applierAt returns an applier that works only in calls of [Applier.work].
 func applierAt(t *testing.T, id codec.LogID) *Applier {

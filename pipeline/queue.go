@@ -323,9 +323,9 @@ func (in *Intake) refuse(t *Ticket, err error) {
 			in.count(-EntryOverhead)
 			in.grantMemory()
 			in.unlock()
-			w.fn(contract.Result{}, err)
+			w.fn(Result{}, err)
 		})
 	default:
-		in.answers = append(in.answers, func() { w.fn(contract.Result{}, err) })
+		in.answers = append(in.answers, func() { w.fn(Result{}, err) })
 	}
 }

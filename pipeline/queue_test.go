@@ -37,7 +37,7 @@ func answerEntries(t *testing.T, batches []*Batch) (datas [][]byte) {
 		for _, e := range all {
 			datas = append(datas, e.Data)
 		}
-		b.Answer(make([]contract.Result, len(all)))
+		b.Answer(make([]Result, len(all)))
 	}
 	return datas
 }
@@ -62,7 +62,7 @@ func TestCallsWaitInOrderOfArrival(t *testing.T) {
 		for i, size := range []int{10, 50 << 10, 200 << 10, 10, 10} {
 			joinQueue(t.Context(), in, string(rune('a'+i)), size)
 		}
-		if _, err := in.Enqueue(&Proposal{Data: []byte("f")}, 0, func(contract.Result, error) {}); err != nil {
+		if _, err := in.Enqueue(&Proposal{Data: []byte("f")}, 0, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		if in.Bytes() > 100<<10 || in.Line().Calls != 6 {
@@ -132,7 +132,7 @@ func proposeEach(t *testing.T, in *Intake, letters string) {
 	t.Helper()
 	for letter := range strings.SplitSeq(letters, "") {
 		p := &Proposal{Data: []byte(strings.Repeat(letter, 100)), Bulk: letter < "a"}
-		if err := in.SubmitAsync(context.Background(), p, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), p, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -151,7 +151,7 @@ func TestAllCallsShareOneOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in := newTestIntake(t, IntakeConfig{})
 		in.Allow(Allowance{})
-		ignore := func(contract.Result, error) {}
+		ignore := func(Result, error) {}
 		proposeEach(t, in, "abc")
 		joinQueue(t.Context(), in, "d", 1)
 		_, enqueued := in.Enqueue(&Proposal{Data: []byte("e")}, 0, ignore)
@@ -201,7 +201,7 @@ func TestSmallProposalsPassACallThatNeedsMemory(t *testing.T) {
 		joinQueue(t.Context(), in, "a", 2*each)
 		waits := joinQueue(t.Context(), in, "z", 3*each-EntryOverhead)
 		proposeEach(t, in, "b")
-		if err := in.SubmitAsync(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(t.Context(), &Proposal{Data: []byte(strings.Repeat("c", 100))}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 		in.Allow(Allowance{Room: 1})
@@ -223,7 +223,7 @@ func TestPassingDoesNotKeepACallOut(t *testing.T) {
 		got := ""
 		for range 8 {
 			// There is space for it, so only the bound can refuse it.
-			_ = in.SubmitAsync(context.Background(), &Proposal{Data: []byte(strings.Repeat("b", 100))}, func(contract.Result, error) {})
+			_ = in.SubmitAsync(context.Background(), &Proposal{Data: []byte(strings.Repeat("b", 100))}, func(Result, error) {})
 			in.Allow(Allowance{Room: 1, Portion: 1})
 			got += answerAll(t, in.Take(nil))
 			synctest.Wait()
@@ -238,7 +238,7 @@ func TestLargeCallLeavesNoDebtToBulk(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{})
 	in.Allow(Allowance{})
 	proposeEach(t, in, "ABCDEFGH")
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte(strings.Repeat("a", 8<<20))}, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte(strings.Repeat("a", 8<<20))}, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	proposeEach(t, in, "b")
@@ -255,7 +255,7 @@ func TestLikelyHangUpsArePostponed(t *testing.T) {
 		in.Allow(Allowance{})
 		patient := joinQueue(t.Context(), in, "a", 1)
 		var refusal error
-		if err := in.SubmitAsync(t.Context(), &Proposal{Data: []byte("b")}, func(_ contract.Result, err error) { refusal = err }); err != nil {
+		if err := in.SubmitAsync(t.Context(), &Proposal{Data: []byte("b")}, func(_ Result, err error) { refusal = err }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(900 * time.Millisecond)
@@ -298,7 +298,7 @@ func TestCoverMakesSpace(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{BytesMax: 2 * each})
 	in.Allow(Allowance{})
 	proposeEach(t, in, "ab")
-	if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, func(contract.Result, error) {}); !errors.Is(err, contract.ErrBusy) {
+	if err := in.SubmitAsync(context.Background(), &Proposal{Data: nil}, func(Result, error) {}); !errors.Is(err, contract.ErrBusy) {
 		t.Errorf("a full intake returned %v", err)
 	}
 	if covered := in.Cover(1 << 20); covered != 2*each {
@@ -315,7 +315,7 @@ func TestEndLeavesNothingCovered(t *testing.T) {
 	var callback func()
 	in := newTestIntake(t, IntakeConfig{Callbacks: func(fn func()) { callback = fn }})
 	in.Allow(Allowance{})
-	if err := in.SubmitAsync(t.Context(), &Proposal{}, func(contract.Result, error) {}); err != nil {
+	if err := in.SubmitAsync(t.Context(), &Proposal{}, func(Result, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	in.mu.Lock()
@@ -343,7 +343,7 @@ func TestSplitKeepsEachCallWithItsEntry(t *testing.T) {
 			Committed: func(id codec.LogID) { note(id.Index) },
 			Observe:   func(contract.StageTime) { note("traced") },
 		}
-		if err := in.SubmitAsync(context.Background(), p, func(contract.Result, error) { note("answered") }); err != nil {
+		if err := in.SubmitAsync(context.Background(), p, func(Result, error) { note("answered") }); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -53,7 +53,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync without a context": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -64,7 +64,7 @@ func TestStagesFollowOneAnother(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -90,7 +90,7 @@ func TestObservedProposals(t *testing.T) {
 			done <- err
 		},
 		"SubmitAsync": func(in *Intake, done chan<- error) {
-			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ contract.Result, err error) { done <- err }); err != nil {
+			if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x"), Observe: recorder.observe}, func(_ Result, err error) { done <- err }); err != nil {
 				done <- err
 			}
 		},
@@ -180,7 +180,7 @@ func TestIntakeStageHoldsTheWaitForRoom(t *testing.T) {
 func TestPutsThatAreLostAreFollowedNoFurther(t *testing.T) {
 	propose := func(in *Intake) chan error {
 		done := make(chan error, 1)
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ contract.Result, err error) { done <- err }); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(_ Result, err error) { done <- err }); err != nil {
 			t.Fatal(err)
 		}
 		return done
@@ -223,7 +223,7 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 	cfg := recorder.always()
 	cfg.BytesMax = 1
 	in := newTestIntake(t, cfg)
-	ignore := func(contract.Result, error) {}
+	ignore := func(Result, error) {}
 	if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, ignore); err != nil {
 		t.Fatal(err)
 	}
@@ -244,7 +244,7 @@ func TestBusyCallsAreNotFollowed(t *testing.T) {
 func TestNothingIsFollowedUnlessAskedFor(t *testing.T) {
 	in := newTestIntake(t, IntakeConfig{Sampling: Sampling{Interval: time.Nanosecond}})
 	for range 1000 {
-		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(contract.Result, error) {}); err != nil {
+		if err := in.SubmitAsync(context.Background(), &Proposal{Data: []byte("x")}, func(Result, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}

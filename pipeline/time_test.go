@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/session"
 )
 
@@ -17,7 +16,7 @@ type timed struct {
 	times []string
 }
 
-func (m *timed) note(e codec.Entry) {
+func (m *timed) note(e Entry) {
 	about := "-"
 	if !e.Time.IsZero() {
 		about = fmt.Sprint(e.Time.UnixMilli())
@@ -25,14 +24,14 @@ func (m *timed) note(e codec.Entry) {
 	m.times = append(m.times, fmt.Sprintf("%d%s@%s", e.ID.Index, e.Data, about))
 }
 
-func (m *timed) Apply(entries []codec.Entry, results []contract.Result) error {
+func (m *timed) Apply(entries []Entry, results []Result) error {
 	for _, e := range entries {
 		m.note(e)
 	}
 	return m.disk.Apply(entries, results)
 }
 
-func (m *timed) Tick(e codec.Entry) error {
+func (m *timed) Tick(e Entry) error {
 	m.note(e)
 	m.disk.given = e.ID
 	return nil
@@ -132,6 +131,6 @@ func TestFailedTickStopsTheNode(t *testing.T) {
 	}
 }
 
-type failingTicker struct{ contract.StateMachine }
+type failingTicker struct{ StateMachine }
 
-func (failingTicker) Tick(e codec.Entry) error { panic(fmt.Sprint("at ", e.Time.UnixMilli())) }
+func (failingTicker) Tick(e Entry) error { panic(fmt.Sprint("at ", e.Time.UnixMilli())) }

@@ -18,7 +18,7 @@ import (
 //
 // A state machine on disk isn't tested: after a crash it could hold a state that doesn't match the
 // log.
-func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(contract.SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
+func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep func(SnapshotSource) (func() (io.ReadCloser, error), error), done func(error)) {
 	a.addItem(applyItem{callback: func(failure error) error {
 		if failure != nil {
 			done(failure)
@@ -34,7 +34,7 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 			run(func() { done(readWhole("CheckState", at, r, sm.CheckState)) })
 			return nil
 		}
-		if _, onDisk := a.sm.(contract.OnDisk); onDisk {
+		if _, onDisk := a.sm.(OnDisk); onDisk {
 			done(nil)
 			return nil
 		}
@@ -48,7 +48,7 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 
 // try returns why the state machine refuses a state, and, separately, why its own state could not
 // be restored afterwards.
-func (a *Applier) try(open func() (io.ReadCloser, error), keep func(contract.SnapshotSource) (func() (io.ReadCloser, error), error)) (refusal, failure error) {
+func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSource) (func() (io.ReadCloser, error), error)) (refusal, failure error) {
 	c, err := a.capture()
 	if err != nil {
 		return err, nil

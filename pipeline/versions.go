@@ -12,7 +12,7 @@ import (
 type Versions struct{ Oldest, Newest codec.RuleVersion }
 
 // VersionsOf returns those that a state machine has. Without any, as on a witness, it returns zero.
-func VersionsOf(sm contract.StateMachine) Versions {
+func VersionsOf(sm StateMachine) Versions {
 	switch sm := sm.(type) {
 	case nil:
 		return Versions{}
@@ -24,7 +24,7 @@ func VersionsOf(sm contract.StateMachine) Versions {
 }
 
 // Validate returns a [contract.ConfigError] unless v, the versions of a state machine, is a range.
-func (v Versions) Validate(sm contract.StateMachine) error {
+func (v Versions) Validate(sm StateMachine) error {
 	if sm != nil && (v.Oldest == 0 || v.Oldest > v.Newest) {
 		got := fmt.Sprintf("%T, whose RuleVersions returns %d and %d", sm, v.Oldest, v.Newest)
 		return fault.Config("StateMachine", got, "an oldest version from 1 up to the newest")
