@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/live"
 	"github.com/millrace/millrace/engine/internal/node"
+	"github.com/millrace/millrace/engine/internal/offline"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
@@ -42,7 +43,7 @@ func (r *Raft) OpenSessionAsync(id SessionID, fn func(Result, error)) error {
 
 // Describe and RecoverOn are parts of [StoppedNode.Examine] and [Recover], on a file system in
 // memory.
-var Describe = describe
+func Describe(s *offline.Member) NodeData { return describe(s, groupsIn(s.Files)) }
 
 func RecoverOn(cfg Config, disk vfs.FS, from StoppedNode) error {
 	cfg, err := cfg.withDefaults()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -23,6 +24,12 @@ type dumper struct {
 	out    io.Writer
 	asJSON bool
 	data   string // one of dataForms
+
+	// columns is the text for leader and kind, which seldom change from one entry to the next.
+	leader  engine.LeaderID
+	kind    engine.EntryKind
+	columns string
+	line    []byte // scratch space
 }
 
 // dataForms are the values of --data. With text, binary data is printed in hex, or in base64 in
@@ -73,7 +80,7 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 				warnf(cmd.ErrOrStderr(), "%s", stateFilesWarning(d.NeedsFiles))
 			}
 			out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
-			p := &dumper{out, asJSON, form}
+			p := &dumper{out: out, asJSON: asJSON, data: form}
 			if err := p.snapshot(&d); err != nil {
 				return err
 			}
@@ -185,11 +192,12 @@ func (p *dumper) entry(e *engine.Entry, committed bool) error {
 		}
 		return printJSON(p.out, &out)
 	}
-	if len(data) > 0 {
-		about += p.inText(data)
+	if p.columns == "" || e.ID.Leader != p.leader || e.Kind != p.kind {
+		p.leader, p.kind, p.columns = e.ID.Leader, e.Kind, fmt.Sprintf("  %-17v  %-10s  ", e.ID.Leader, e.Kind)
 	}
-	line := fmt.Sprintf("%8d  %-17v  %-10s  %s", e.ID.Index, e.ID.Leader, e.Kind, oneLine(about))
-	_, err := fmt.Fprintln(p.out, strings.TrimRight(line, " "))
+	p.line = append(fmt.Appendf(p.line[:0], "%8d", uint64(e.ID.Index)), p.columns...)
+	p.line = append(append(p.line, oneLine(about)...), p.inText(data)...)
+	_, err := p.out.Write(append(bytes.TrimRight(p.line, " "), '\n'))
 	return err
 }
 

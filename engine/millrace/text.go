@@ -16,6 +16,9 @@ import (
 // oneLine makes a text from a user, a file or a server safe to print on one line. It escapes
 // control codes and bytes that are not UTF-8, and changes nothing else, so it may be applied twice.
 func oneLine(text string) string {
+	if isPlain(text) {
+		return text
+	}
 	var b strings.Builder
 	for len(text) > 0 {
 		r, n := utf8.DecodeRuneInString(text)
@@ -43,6 +46,10 @@ func printJSON(w io.Writer, v any) error {
 	if err := out.Encode(v); err != nil {
 		return err
 	}
+	if isPlain(bytes.TrimSuffix(encoded.Bytes(), []byte("\n"))) {
+		_, err := encoded.WriteTo(w)
+		return err
+	}
 	for _, r := range encoded.String() {
 		if r == '\n' || !isControl(r) {
 			line.WriteRune(r)
@@ -59,6 +66,9 @@ func printJSON(w io.Writer, v any) error {
 // readable returns text as it is, except for control codes, which are escaped. Anything else
 // becomes hex digits.
 func readable(data []byte) string {
+	if isPlain(data) {
+		return string(data)
+	}
 	if !utf8.Valid(data) {
 		return "hex:" + hex.EncodeToString(data)
 	}
@@ -82,6 +92,17 @@ func readable(data []byte) string {
 		}
 	}
 	return b.String()
+}
+
+// isPlain reports whether a text is all printable ASCII, as most are. That is quicker to find out
+// than [isControl].
+func isPlain[T string | []byte](text T) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 // isControl reports whether a terminal may not show a character as text. The joiners are part of
