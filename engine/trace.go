@@ -25,22 +25,22 @@ type Observer struct {
 	Trace func(context.Context, TracedCall) *CallTrace
 }
 
-// askObservers adds the functions of Observers to the configuration, and returns the one that
-// traces calls.
-func (c *Config) askObservers() (trace live.Tracer) {
+// askObservers combines the functions of Observers with those of the configuration.
+func (c *Config) askObservers() live.Hooks {
+	h := live.Hooks{Stages: c.Stages, SyncTime: c.SyncTime, ApplyTime: c.ApplyTime}
 	for _, wanted := range c.Observers {
 		if wanted == nil {
 			continue
 		}
 		o := wanted(c.ClusterID, c.NodeID)
-		c.SyncTime = live.Both(c.SyncTime, o.SyncTime)
-		c.ApplyTime = live.Both(c.ApplyTime, o.ApplyTime)
-		if c.Stages != nil {
-			c.Stages = live.Both(c.Stages, o.Stages)
+		h.SyncTime = live.Both(h.SyncTime, o.SyncTime)
+		h.ApplyTime = live.Both(h.ApplyTime, o.ApplyTime)
+		if h.Stages != nil {
+			h.Stages = live.Both(h.Stages, o.Stages)
 		}
-		trace = live.BothTraces(trace, o.Trace)
+		h.Trace = live.BothTraces(h.Trace, o.Trace)
 	}
-	return trace
+	return h
 }
 
 // TracedCall describes a call that proposes entries, for [Observer].Trace. [contract.TracedCall]

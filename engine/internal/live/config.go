@@ -27,12 +27,19 @@ type Config struct {
 	// Idle is set for a member that applies nothing, since it is open only to be removed.
 	Idle bool
 
-	Logs                Loggers
-	SyncTime, ApplyTime func(time.Duration)
-	// Trace is nil if no call is traced.
-	Trace Tracer
+	Logs Loggers
+	// AskObservers sets Hooks. It is called once, when the storage and the transport are open.
+	AskObservers func() Hooks
+	Hooks
 	// ResultDropped gets each result that the session table drops.
 	ResultDropped func(contract.SessionID, uint64, []byte)
+}
+
+// Hooks are the program's functions that observe a member. Each may be nil.
+type Hooks struct {
+	Stages              func(contract.StageTime)
+	SyncTime, ApplyTime func(time.Duration)
+	Trace               Tracer
 }
 
 // Join says how a member finds its cluster. Without Entries it doesn't.

@@ -81,3 +81,25 @@ func forwardingSession(t *testing.T, r *engine.Raft) *engine.Session {
 	}
 	return s
 }
+
+// TestProposeLeavesDataOnTheStack: a command that is built in an array costs no allocation.
+func TestProposeLeavesDataOnTheStack(t *testing.T) {
+	if raceEnabled {
+		t.Skip("SKIPPED: under the race detector, sync.Pool drops values")
+	}
+	testbed.Virtually(t, func(t *testing.T) {
+		r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
+		count := func(write func()) float64 { return testing.AllocsPerRun(200, write) }
+		prepared := make([]byte, 64)
+		least := count(func() { testbed.Put(t, r, prepared) })
+		got := count(func() {
+			var command [64]byte
+			if _, err := r.Propose(t.Context(), command[:]); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if got > least {
+			t.Errorf("%v allocations, and %v with data on the heap", got, least)
+		}
+	})
+}
