@@ -87,19 +87,16 @@ func TestProposeLeavesDataOnTheStack(t *testing.T) {
 	if raceEnabled {
 		t.Skip("SKIPPED: under the race detector, sync.Pool drops values")
 	}
-	testbed.Virtually(t, func(t *testing.T) {
+	testbed.Watched(t, func(t *testing.T) {
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
-		count := func(write func()) float64 { return testing.AllocsPerRun(200, write) }
 		prepared := make([]byte, 64)
-		least := count(func() { testbed.Put(t, r, prepared) })
-		got := count(func() {
+		onHeap := testing.AllocsPerRun(200, func() { testbed.Put(t, r, prepared) })
+		onStack := testing.AllocsPerRun(200, func() {
 			var command [64]byte
-			if _, err := r.Propose(t.Context(), command[:]); err != nil {
-				t.Fatal(err)
-			}
+			testbed.Put(t, r, command[:])
 		})
-		if got > least {
-			t.Errorf("%v allocations, and %v with data on the heap", got, least)
+		if onStack > onHeap {
+			t.Errorf("%v allocations, and %v with data on the heap", onStack, onHeap)
 		}
 	})
 }
