@@ -89,9 +89,17 @@ func TestProposeLeavesDataOnTheStack(t *testing.T) {
 	}
 	testbed.Watched(t, func(t *testing.T) {
 		r := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
+		// Some writes also make the log or the register grow.
+		least := func(write func()) float64 {
+			fewest := testing.AllocsPerRun(1, write)
+			for range 50 {
+				fewest = min(fewest, testing.AllocsPerRun(1, write))
+			}
+			return fewest
+		}
 		prepared := make([]byte, 64)
-		onHeap := testing.AllocsPerRun(200, func() { testbed.Put(t, r, prepared) })
-		onStack := testing.AllocsPerRun(200, func() {
+		onHeap := least(func() { testbed.Put(t, r, prepared) })
+		onStack := least(func() {
 			var command [64]byte
 			testbed.Put(t, r, command[:])
 		})
