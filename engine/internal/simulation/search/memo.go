@@ -30,7 +30,8 @@ type nodeState struct {
 	stalled, hasPending bool
 	// denied is set on a leader if a peer denies entries that it had acknowledged.
 	denied bool
-	// blocked is set while a leader refuses writes.
+	// blocked is set while a leader refuses writes, or keeps them waiting. The search has no queue of
+	// writes.
 	blocked, hearsLeader bool
 }
 
@@ -177,7 +178,7 @@ func (m *memo) stateOf(n *node, from stateID, in input) stateID {
 		stalled: n.stalled, hasPending: len(n.storage.pending) > 0,
 		denied:  slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
 		floor:   n.observer.floor(),
-		blocked: status.Blocked, hearsLeader: n.member.Core().HearsLeader(n.now),
+		blocked: status.Blocked || n.member.WritesAwaitLevel(), hearsLeader: n.member.Core().HearsLeader(n.now),
 	})
 	i := positionOf(n.id)
 	m.live[i], m.liveAt[i] = n, id
