@@ -46,8 +46,11 @@ type unawareNode struct {
 
 func (r *run) wasRestored(id codec.NodeID) bool { return id != 0 && r.replaced[positionOf(id)] != 0 }
 
-// mayRepeat reports whether a node may lead a term of which its disk has forgotten.
-func (r *run) mayRepeat(id codec.NodeID) bool { return r.cluster.repeatsTerms && r.wasRestored(id) }
+// mayRepeat reports whether a node may lead a term of which its disk has forgotten. One that was
+// restored without a new start has got its memory back too, and is still the process of that term.
+func (r *run) mayRepeat(id codec.NodeID) bool {
+	return r.wasRestored(id) && (r.cluster.repeatsTerms || r.lives[positionOf(id)] == 0)
+}
 
 func (r *run) anyRestored() bool { return r.replaced != [nodesMax]disksID{} }
 

@@ -38,3 +38,28 @@ func TestReplacedEntryIsAFault(t *testing.T) {
 		t.Errorf("fault %q, want %q", r.fault, want)
 	}
 }
+
+// TestLeaderSetBackWithItsMemory: it gives a log ID to a second entry, which nobody may apply.
+func TestLeaderSetBackWithItsMemory(t *testing.T) {
+	const leader = 1
+	s := Scenario{cluster: three}
+	r := s.begin(newExactMemo(&s), nil)
+	play := func(text string) {
+		steps, err := parseSteps(text, &s.cluster)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, next := range steps {
+			r.apply(next)
+		}
+	}
+	suspended := r.nodes[leader]
+	play("write2 settle beat2 settle cut12 cut23 elect3 talk13 beat3 talk13 cut12 cut23")
+	r.replaced[leader], r.nodes[leader] = r.diskLists.with(0, r.node(leader).disk), suspended
+	play("write2 cut12 cut23")
+	repeated := r.logs.reusedID(r.node(leader).log, r.node(0).log)
+	play("beat3 settle beat3 settle write3 settle beat3 settle")
+	if r.fault != "" || repeated.IsZero() {
+		t.Errorf("the log ID %v was repeated; fault %q", repeated, r.fault)
+	}
+}
