@@ -19,4 +19,5 @@ type (
 	Digester         = contract.Digester
 	Ticker           = contract.Ticker
 	Log              = contract.Log
+	GroupLog         = contract.GroupLog
 )
