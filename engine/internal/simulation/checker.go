@@ -183,6 +183,9 @@ func (k *checker) wrote(n *node, f codec.Frame, before uint64, entries []ghostEn
 		case !known:
 			k.pasts[e.id] = k.newPast(n, e, f, before)
 		case p.chain == e.chain && p.before == before:
+		case e.id.Leader.IsZero() && len(k.s.nodes) == 1 && k.newest() == nil:
+			// A lone node that lost its first entry before it was durable is initialized again.
+			k.pasts[e.id] = k.newPast(n, e, f, before)
 		case k.excusesLogID(n, e.id.Leader):
 			k.reused[e.id] = append(k.reused[e.id], k.newPast(n, e, f, before))
 			k.times.forget(e.id)

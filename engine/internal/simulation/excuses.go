@@ -10,7 +10,7 @@ import (
 // breaks some of them, and the engine can't notice that while other nodes are out of reach
 // (docs/data.md). No check is ever switched off for that. When a check fails, the run goes on only
 // if a certain node has forgotten the promise that would have prevented it, and something has kept
-// it from another node since.
+// it from another node since, or no voter is left with the entry.
 
 // Promise is something that a node can forget with its disk.
 type Promise uint8
@@ -112,7 +112,22 @@ func (k *checker) excuse(p Promise, nodes []*node, forgot func(*node) bool) bool
 }
 
 func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
-	return k.excuse(PromiseEntry, nodes, func(n *node) bool { return n.forgotEntry(e) })
+	forgot := func(n *node) bool { return n.forgotEntry(e) }
+	if slices.ContainsFunc(nodes, forgot) && !k.hasVoterWith(e) {
+		k.s.tracef("entry %v is excused, since all voters that had it have lost it", e.id)
+		k.excused[PromiseEntry] = 1
+		return true
+	}
+	return k.excuse(PromiseEntry, nodes, forgot)
+}
+
+// hasVoterWith reports whether any voter has an entry on its disk. If not, nobody can bring it
+// back.
+func (k *checker) hasVoterWith(e ghostEntry) bool {
+	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
+		m := k.seen[n.id].member
+		return m != nil && m.IsVoter(n.id) && n.ghost.disk.contains(e)
+	})
 }
 
 func (k *checker) excusesVote(nodes []*node, term codec.Term) bool {

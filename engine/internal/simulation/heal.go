@@ -289,7 +289,7 @@ func (s *run) remainingProblem() string {
 			return fmt.Sprintf("not everything is committed and applied at node %d", n.id)
 		case n.snaps.State().Collecting:
 			return fmt.Sprintf("node %d takes no snapshots, because it waits for the rest of a state that no administrator sends", n.id)
-		case n.pending() || len(n.outstanding) > 0 || n.disk.busy || n.status.Flushed != want:
+		case n.pending() || len(n.outstanding) > 0 || n.disk.busy || n.core.Status().Flushed != want:
 			return fmt.Sprintf("work is pending at node %d", n.id)
 		}
 	}
@@ -309,7 +309,7 @@ func (n *node) pending() bool {
 // promotes reports whether a leader still has to promote a learner.
 func (s *run) promotes(m *codec.Membership) bool {
 	for _, n := range m.Nodes {
-		if n.Promote && !s.node(n.ID).lost() {
+		if o := s.node(n.ID); n.Promote && !o.lost() && !s.rejectedAsDiverged(o) {
 			next := m.Clone()
 			next.Configs = next.Configs[len(next.Configs)-1:]
 			if next.Configs[0].Quorum.Kind != codec.QuorumMajority {

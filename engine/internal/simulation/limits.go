@@ -65,8 +65,17 @@ func (s *run) limitReached() Limit {
 		return LimitState
 	case s.isSplit():
 		return LimitSplit
+	case s.needsTakenNode():
+		return LimitStrayLeader
 	}
 	return LimitNone
+}
+
+// needsTakenNode reports whether a quorum is lost only because a leader of an earlier cluster has
+// taken a blank member, after other faults had used up what the cluster can bear.
+func (s *run) needsTakenNode() bool {
+	ifNotTaken := func(id codec.NodeID) bool { return !s.node(id).lost() || s.node(id).fromEarlierCluster }
+	return s.lacksQuorum() && hasQuorums(s.check.newest(), ifNotTaken)
 }
 
 // hasQuorums reports whether some nodes can elect a leader and commit. A node without a membership

@@ -372,16 +372,18 @@ func (s *run) leadsWithout(entry codec.LogID) *node {
 // keeps expects the cluster to recover, and no node to lead without an acknowledged entry
 // meanwhile.
 func (s *run) keeps(entry codec.LogID, although string) {
-	lifts := s.counts[CountLifts]
+	lifts, strayFloor := s.counts[CountLifts], false
 	s.await("equal logs after "+although, func() bool {
+		strayFloor = strayFloor || slices.ContainsFunc(s.nodes, func(n *node) bool { return n.up && s.hasFloorOfStray(n) })
 		if n := s.leadsWithout(entry); n != nil {
 			s.violate("node %d leads without %v, which was acknowledged; %s", n.id, entry, although)
 		}
 		return s.settled()
 	})
 	// A learner with files of an earlier cluster may be the one that gives the entry back. The
-	// simulator can't follow its leadership, which says nothing of the cluster.
-	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || s.counts[CountLifts] > lifts {
+	// simulator can't follow its leadership, which says nothing of the cluster. If it has set a
+	// floor, only an operator can lift that.
+	if (s.abandoned != LimitNone && s.abandoned != LimitStrayLeader) || (s.counts[CountLifts] > lifts && !strayFloor) {
 		s.violate("the cluster does not recover after entry %v was lost; %s%s", entry, although, s.describeNodes())
 	}
 }

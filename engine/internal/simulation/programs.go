@@ -79,10 +79,13 @@ func (n *node) notePreserved() { n.s.misrecorded = n.s.misrecorded || n.program.
 // right.
 func (n *node) diverged(err error) bool {
 	s := n.s
-	if !errors.As(err, new(*contract.DivergedError)) || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
+	stop, is := errors.AsType[*contract.DivergedError](err)
+	if !is || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
 		return false
 	}
-	if n.status.Role == consensus.Leader && n.status.Established && n.member.Difference() != nil {
+	// A leader may stop for its replay, which no client has seen.
+	live := n.member.Difference()
+	if n.status.Role == consensus.Leader && n.status.Established && live != nil && *live == *stop {
 		s.violate("node %d stops for its results, although clients have got them", n.id)
 	}
 	s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
@@ -147,5 +150,7 @@ func (s *run) unnoticed() bool {
 	if odd == nil || !s.member(odd) || s.misrecorded || m == nil || m.Level < pipeline.RecordLevel {
 		return false
 	}
-	return !(odd.program.split && odd.program.life == odd.life)
+	reported := func(n *node) bool { return n != nil && n.program.split && n.program.life == n.life }
+	// While the other followers are out of reach, the leader reports it, and the node is not ready.
+	return !reported(odd) && !(reported(s.leader()) && odd.up && odd.member.CheckAgrees() != nil)
 }
