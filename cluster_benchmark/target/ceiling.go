@@ -122,15 +122,7 @@ func (c *ceiling) answer(b *pipeline.Batch) {
 }
 
 // Proposer returns the intake.
-func (c *ceiling) Proposer() (load.Proposer, error) { return Intake{c.intake}, nil }
-
-// Intake is a [load.Proposer] without an engine around it.
-type Intake struct{ *pipeline.Intake }
-
-// ProposeAsync implements [load.Proposer].
-func (in Intake) ProposeAsync(data []byte, fn func(contract.Result, error)) error {
-	return in.SubmitAsync(context.Background(), &pipeline.Proposal{Data: data}, fn)
-}
+func (c *ceiling) Proposer() (load.Proposer, error) { return c.intake, nil }
 
 // Close answers all waiting writes and ends all goroutines.
 func (c *ceiling) Close() error {

@@ -34,7 +34,7 @@ var (
 
 // node is a raft node and its driver goroutine. Its Propose methods are those of the intake.
 type node struct {
-	target.Intake
+	*pipeline.Intake
 	*peers.Machine
 	queue     // from the other nodes; its tokens also announce work in the intake, reads and closing
 	id        uint64
@@ -92,7 +92,7 @@ func newNode(cfg peers.NodeConfig, log *storage, reading raft.ReadOnlyOption) (*
 		n.appender = newAppender()
 	}
 	var err error
-	if n.Intake.Intake, err = pipeline.NewIntake(pipeline.IntakeConfig{Ready: n.ready}); err != nil {
+	if n.Intake, err = pipeline.NewIntake(pipeline.IntakeConfig{Ready: n.ready}); err != nil {
 		return nil, err
 	}
 	n.raw, err = raft.NewRawNode(&raft.Config{
