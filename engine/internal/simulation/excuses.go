@@ -125,8 +125,8 @@ func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
 // back.
 func (k *checker) hasVoterWith(e ghostEntry) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
-		m := k.seen[n.id].member
-		return m != nil && m.IsVoter(n.id) && n.ghost.disk.contains(e)
+		have := k.seen[n.id] // nil before its first start
+		return have != nil && have.member != nil && have.member.IsVoter(n.id) && n.ghost.disk.contains(e)
 	})
 }
 
