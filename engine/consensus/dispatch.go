@@ -29,6 +29,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).noteRollback,
 		InputCommitted:      (*Core).noteCommitted,
+		InputVotersHeard:    (*Core).noteVotersHeard,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
 		InputAnswered:       (*Core).noteAnswered,
@@ -52,6 +53,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).noteRollback,
 		InputCommitted:      (*Core).noteCommitted,
+		InputVotersHeard:    (*Core).noteVotersHeard,
 		InputApply:          (*Core).noteApply,
 		InputPeerEnded:      (*Core).peerEnded,
 		InputAnswered:       (*Core).noteAnswered,
@@ -75,6 +77,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputBarrier:        (*Core).refuseNotLeader,
 		InputWentBack:       (*Core).noteRollback,
 		InputCommitted:      (*Core).noteCommitted,
+		InputVotersHeard:    (*Core).noteVotersHeard,
 		InputApply:          (*Core).noteApply,
 	},
 	Leader: {
@@ -100,6 +103,7 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 		InputLeaseKeeper:    (*Core).noteLeaseKeeper,
 		InputWentBack:       (*Core).noteRollback,
 		InputCommitted:      (*Core).noteCommitted,
+		InputVotersHeard:    (*Core).noteVotersHeard,
 		InputApply:          (*Core).noteApply,
 	},
 }
@@ -108,7 +112,8 @@ var inputTable = [roleEnd][inputKindEnd]handler{
 func (k InputKind) asks() bool {
 	switch k {
 	case InputTick, InputMessage, InputFlushed, InputPeerDown, InputSwitch, InputSnapshot, InputSnapshotLost,
-		InputWentBack, InputApply, InputPeerEnded, InputUnreadable, InputLeaseKeeper, InputCommitted, InputAnswered:
+		InputWentBack, InputApply, InputPeerEnded, InputUnreadable, InputLeaseKeeper, InputCommitted, InputAnswered,
+		InputVotersHeard:
 		return false
 	}
 	return true

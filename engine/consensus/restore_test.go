@@ -92,11 +92,41 @@ func TestHeldAnswersHelpNoLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := &testCore{t: t, c: c, node: 2}
-		c.HoldAnswers(held)
+		c.AwaitVoters()
+		if !held {
+			l.step(Input{Kind: InputVotersHeard})
+		}
 		probe := codec.Message{Kind: codec.MessageAppend, Vote: won(6, 1), Log: at(6, 1, 2), Commit: 1, Stamp: 9}
 		reply := l.only(l.hear(1, probe).Now)
 		want(t, "acknowledges the uncommitted entry", reply.Log == at(6, 1, 2), !held)
 		want(t, "confirms the leadership", reply.Stamp != 0, !held)
+	}
+}
+
+// A node that is an election quorum by itself must hear the other voters too, since its disk may be
+// an older copy. It then leads at once, unless one of them has a longer log.
+func TestOwnVoteWaitsForTheVoters(t *testing.T) {
+	for _, noPreVote := range []bool{false, true} {
+		for entry, leads := range map[codec.LogID]bool{lostEntry: false, at(6, 1, 2): true} {
+			m := testMembership(codec.SeveralLeadersPerTerm, 3)
+			m.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 1, Write: 3}
+			cfg := testConfig(1)
+			cfg.Switches.NoPreVote = noPreVote
+			c, err := New(cfg, logOf(won(6, 1), m, by(6, 1)), 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			l := &testCore{t: t, c: c, node: 1}
+			flush := func() { l.step(Input{Kind: InputFlushed, Seq: c.seq}) }
+			c.AwaitVoters()
+			l.step(Input{Kind: InputElect})
+			flush()
+			want(t, "leads before it has heard the voters", c.Leads(), false)
+			l.step(Input{Kind: InputCommitted, Log: entry})
+			l.step(Input{Kind: InputVotersHeard})
+			flush()
+			want(t, "leads beside a log that ends at "+entry.String(), c.Leads(), leads)
+		}
 	}
 }
 

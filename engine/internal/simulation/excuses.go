@@ -122,11 +122,15 @@ func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
 }
 
 // hasVoterWith reports whether any voter has an entry on its disk. If not, nobody can bring it
-// back.
+// back. A node counts if it takes itself for a voter, or has yet to learn that it is one.
 func (k *checker) hasVoterWith(e ghostEntry) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
 		have := k.seen[n.id] // nil before its first start
-		return have != nil && have.member != nil && have.member.IsVoter(n.id) && n.ghost.disk.contains(e)
+		if have == nil || !n.ghost.disk.contains(e) {
+			return false
+		}
+		isVoterIn := func(m *codec.Membership) bool { return m != nil && m.IsVoter(n.id) }
+		return isVoterIn(have.member) || isVoterIn(k.newest())
 	})
 }
 

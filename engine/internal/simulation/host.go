@@ -35,6 +35,7 @@ type host struct {
 	address            string        // its current address
 	firstStart         time.Duration // after the beginning of the run
 	fromEarlierCluster bool          // has files of an earlier cluster
+	taken              bool          // has them because a leader of that cluster found it blank
 	ownLog             bool          // its program opens the log, so that it may have the snapshots of another one
 	repaired           bool          // its disk was that of another host, which has set its data aside
 	repairAttempts     int           // that have failed

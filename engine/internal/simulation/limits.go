@@ -74,7 +74,7 @@ func (s *run) limitReached() Limit {
 // needsTakenNode reports whether a quorum is lost only because a leader of an earlier cluster has
 // taken a blank member, after other faults had used up what the cluster can bear.
 func (s *run) needsTakenNode() bool {
-	ifNotTaken := func(id codec.NodeID) bool { return !s.node(id).lost() || s.node(id).fromEarlierCluster }
+	ifNotTaken := func(id codec.NodeID) bool { return !s.node(id).lost() || s.node(id).taken }
 	return s.lacksQuorum() && hasQuorums(s.check.newest(), ifNotTaken)
 }
 

@@ -60,8 +60,8 @@ func (s *run) restorable() (l *node, others []*node, m *codec.Membership) {
 		n := s.node(member.ID)
 		switch {
 		case !m.IsVoter(n.id):
-		case !s.member(n) || n.isImpaired() || n.snapshotDamaged || elects(m, oneOf(n.id)) || writes(m, oneOf(n.id)):
-			return nil, nil, nil // a restored node waits for a lost voter, and one that is a quorum by itself waits for nobody
+		case !s.member(n) || n.isImpaired() || n.snapshotDamaged || writes(m, oneOf(n.id)):
+			return nil, nil, nil // a restored node waits for a lost voter, and one that commits by itself may have the only copy
 		case n != l:
 			others = append(others, n)
 		}

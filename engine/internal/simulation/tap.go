@@ -14,7 +14,10 @@ type tap struct {
 
 // Submit implements [contract.GroupLog].
 func (t *tap) Submit(w *codec.LogWrite) {
-	if t.n.fromEarlierCluster = t.n.fromEarlierCluster || t.n.isTaken(w); t.n.fromEarlierCluster {
+	if !t.n.fromEarlierCluster && t.n.isTaken(w) {
+		t.n.fromEarlierCluster, t.n.taken = true, true
+	}
+	if t.n.fromEarlierCluster {
 		t.log.Submit(w)
 		t.n.pump()
 		return

@@ -51,6 +51,7 @@ var foundIn = []bugList{
 		restored_confirms_reads restored_follows_deposed`},
 	{"restore-leader", "longest_log_ignored"},
 	{"restore-lost-term", "terms_repeat"},
+	{"restore-own-vote", "own_vote_hears_nobody"},
 	{"restore-hasty", "start_hears_nobody"},
 	{"restore-pair-stall", "floor_from_lost_tail"},
 	{"restore-winner", "restored_forgets_vote"},

@@ -12,6 +12,7 @@ var (
 	soleVoter   = cluster{first: members{voters: "2", learners: "1"}}
 	fewCommit   = cluster{first: members{voters: "1234", election: 3, write: 2}}
 	fewElect    = cluster{first: members{voters: "1234", election: 2, write: 3}}
+	oneElects   = cluster{first: members{voters: "123", election: 1, write: 3}}
 
 	// shrinking removes a follower or the leader, or demotes the leader. The last change is unsafe.
 	shrinking = cluster{first: members{voters: "123"}, changes: []members{
@@ -167,6 +168,7 @@ var ofSeconds = []Scenario{
 	{Name: "restore-voter", cluster: threeByTerm, start: backedUp + lagging + "restore1 split13.1", bounds: bounds{elections: 1}},
 	{Name: "restore-late", cluster: three, start: copied + "elect1 talk13 beat1 talk13 restore1", bounds: bounds{writes: 1}},
 	{Name: "restore-leader", cluster: three, start: "copy2 write2 split21.2 cut23 restore2", bounds: bounds{writes: 1, elections: 1}},
+	{Name: "restore-own-vote", cluster: oneElects, start: "copy2 write2 talk21 talk23 restore2", heals: true, bounds: bounds{writes: 1, elections: 1}},
 	{Name: "restore-hasty", cluster: three, start: "copy2 " + lagging + "lapse3 restore2 campaign3", bounds: bounds{writes: 1}},
 	{Name: "restore-lost-term", cluster: three, start: "copy2 lapse2 elect2 talk12 write2 talk12 cut23 restore2", bounds: bounds{writes: 1, elections: 1}},
 	{Name: "restore-denial", cluster: three, start: "copy1 stall2 write2 talk12 restore1", heals: true, bounds: bounds{writes: 1}},

@@ -1,0 +1,53 @@
+package peers
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/control"
+)
+
+// fixedMember has only a status.
+type fixedMember struct {
+	Member
+	status consensus.Status
+}
+
+func (m *fixedMember) Status() *consensus.Status { return &m.status }
+
+// fixedStore has only a durable epoch.
+type fixedStore struct {
+	Store
+	epoch uint32
+}
+
+func (s fixedStore) DurableEpoch() uint32 { return s.epoch }
+
+// A node started with 10 entries, and has 50 before it has heard the voters. A peer remembers 50.
+func TestWhatArrivedSinceTheStartProvesNoRollback(t *testing.T) {
+	entry := func(index codec.Index) codec.LogID {
+		return codec.LogID{Leader: codec.LeaderID{Term: 3, Node: 2}, Index: index}
+	}
+	for _, c := range []struct {
+		name     string
+		purged   codec.LogID
+		isProven bool
+	}{
+		{"entries, which it has not acknowledged yet", codec.LogID{}, true},
+		{"a snapshot, which its sender remembers", entry(50), false},
+	} {
+		epoch := control.Epoch{Number: 4, Nonce: 7}
+		table := Table{
+			store:    fixedStore{epoch: epoch.Number},
+			member:   &fixedMember{status: consensus.Status{LastLog: entry(50), Purged: c.purged}},
+			startLog: entry(10),
+			start:    startState{waits: true},
+			disk:     diskState{epoch: epoch},
+		}
+		epoch.Index = 50
+		if got := table.provesRollback(control.StaleDisk{Remembered: epoch}); got != c.isProven {
+			t.Errorf("after %s, a rollback is proven: %v, want %v", c.name, got, c.isProven)
+		}
+	}
+}
