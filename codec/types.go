@@ -34,10 +34,14 @@ type LeaderID struct {
 
 // Compare returns -1, 0 or +1. It compares terms, then node IDs.
 func (l LeaderID) Compare(o LeaderID) int {
-	if c := cmp.Compare(l.Term, o.Term); c != 0 {
-		return c
+	// Calls of cmp.Compare would keep this from being inlined.
+	switch {
+	case l == o:
+		return 0
+	case l.Term < o.Term || (l.Term == o.Term && l.Node < o.Node):
+		return -1
 	}
-	return cmp.Compare(l.Node, o.Node)
+	return 1
 }
 
 // IsZero reports whether l is the zero value, which means no leader.

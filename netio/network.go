@@ -152,12 +152,15 @@ func (n *Network) find(from *Inproc, l routeStream) (to *Inproc, known, lost, mo
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	to = n.nodes[l.to]
-	if to == nil || n.cut[l.route] {
+	// Even a lookup in an empty map costs a call.
+	if to == nil || (len(n.cut) > 0 && n.cut[l.route]) {
 		return nil, false, false, false
 	}
 	key, ids := pair(from, to)
 	met, ok := n.known[key]
-	more, lost = n.lost[l]
+	if len(n.lost) > 0 {
+		more, lost = n.lost[l]
+	}
 	return to, ok && met == ids, lost, more
 }
 
@@ -346,11 +349,12 @@ func (p *Inproc) hand(to *Inproc, known bool, packets []codec.Packet) bool {
 	if batch == nil {
 		batch = new([]codec.Packet)
 	}
+	*batch = append(*batch, packets...)
 	bytes := 0
-	for _, packet := range packets {
-		bytes += wireSize(&packet)
+	for i := range *batch {
+		packet := &(*batch)[i]
+		bytes += wireSize(packet)
 		packet.Node = p.node
-		*batch = append(*batch, packet)
 	}
 	to.link.Deliver(*batch)
 	clear(*batch)

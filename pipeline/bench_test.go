@@ -94,7 +94,7 @@ func BenchmarkStream(b *testing.B) {
 	frames := 0
 	for b.Loop() {
 		for peer := codec.NodeID(2); peer <= 3; peer++ {
-			s.Send(codec.LaneAppend, codec.Packet{Node: peer}, f.Meta())
+			s.Send(codec.LaneAppend, &codec.Packet{Node: peer}, new(f.Meta()))
 		}
 		s.Flush()
 		frames++
@@ -110,14 +110,14 @@ func BenchmarkCommitStage(b *testing.B) {
 	s := NewCommitStage(log)
 	f := testFrame(b, 1, 1, "entry")
 	released := 0
-	send := func(codec.Lane, codec.Packet) { released++ }
+	send := func(codec.Lane, *codec.Packet) { released++ }
 	b.ReportAllocs()
 	seq := uint64(0)
 	for b.Loop() {
 		seq++
 		log.writes = log.writes[:0]
 		s.Submit(&codec.LogWrite{Seq: seq, Frame: f})
-		s.Hold(codec.LaneAppend, ack(2, 1, 1))
+		s.Hold(codec.LaneAppend, new(ack(2, 1, 1)))
 		s.Flushed(seq)
 		s.Release(send)
 	}

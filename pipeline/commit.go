@@ -49,8 +49,11 @@ func (s *CommitStage) Submit(w *codec.LogWrite) {
 }
 
 // Hold keeps the packet until everything submitted so far is durable.
-func (s *CommitStage) Hold(lane codec.Lane, p codec.Packet) {
-	s.held = append(s.held, heldPacket{s.submitted, lane, p})
+func (s *CommitStage) Hold(lane codec.Lane, p *codec.Packet) {
+	s.held = append(s.held, heldPacket{})
+	h := &s.held[len(s.held)-1]
+	h.seq, h.lane = s.submitted, lane
+	h.packet = *p
 }
 
 // HoldsNothing reports whether no packet waits for a flush.
@@ -73,7 +76,7 @@ func (s *CommitStage) UnflushedBytes() int { return s.bytes }
 // Release calls send for each held packet whose writes are durable, in order. A later append reply
 // to the same peer on the same stream implies an earlier one, so only the last of a series is sent:
 // one reply for each group commit.
-func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
+func (s *CommitStage) Release(send func(codec.Lane, *codec.Packet)) {
 	n := 0
 	for n < len(s.held) && s.held[n].seq <= s.flushed {
 		n++
@@ -83,7 +86,7 @@ func (s *CommitStage) Release(send func(codec.Lane, codec.Packet)) {
 	}
 	for i := range n {
 		if !supersededBy(s.held[i+1:n], &s.held[i].packet) {
-			send(s.held[i].lane, s.held[i].packet)
+			send(s.held[i].lane, &s.held[i].packet)
 		}
 	}
 	rest := copy(s.held, s.held[n:])

@@ -61,24 +61,24 @@ func TestPromisesWaitForTheirFlush(t *testing.T) {
 	var sent []string
 	release := func() string {
 		sent = sent[:0]
-		s.Release(func(_ codec.Lane, p codec.Packet) {
+		s.Release(func(_ codec.Lane, p *codec.Packet) {
 			sent = append(sent, fmt.Sprintf("%v to %d at %d", p.Message.Kind, p.Node, p.Message.Log.Index))
 		})
 		return fmt.Sprint(sent)
 	}
 	grant := codec.Packet{Node: 3, Message: codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusOK}}
 
-	s.Hold(codec.LaneAppend, ack(2, 1, 4))
+	s.Hold(codec.LaneAppend, new(ack(2, 1, 4)))
 	if got := release(); got != "[append-reply to 2 at 4]" {
 		t.Fatalf("with nothing submitted %s was sent", got)
 	}
 	s.Submit(&codec.LogWrite{Seq: 1})
-	s.Hold(codec.LaneAppend, ack(2, 1, 5))
+	s.Hold(codec.LaneAppend, new(ack(2, 1, 5)))
 	s.Submit(&codec.LogWrite{Seq: 2})
-	s.Hold(codec.LaneAppend, ack(2, 1, 6))
-	s.Hold(codec.LaneControl, grant)
+	s.Hold(codec.LaneAppend, new(ack(2, 1, 6)))
+	s.Hold(codec.LaneControl, &grant)
 	s.Submit(&codec.LogWrite{Seq: 3})
-	s.Hold(codec.LaneAppend, ack(2, 1, 7))
+	s.Hold(codec.LaneAppend, new(ack(2, 1, 7)))
 	if got := release(); got != "[]" {
 		t.Fatalf("before any flush %s was sent", got)
 	}
@@ -106,10 +106,10 @@ func TestOnlyAnswersOfOneStreamCoalesce(t *testing.T) {
 	otherVote := ack(2, 1, 12)
 	otherVote.Message.Vote.Leader.Term = 7
 	for _, p := range []codec.Packet{ack(2, 1, 5), ack(3, 1, 5), ack(2, 2, 6), ack(2, 2, 7), conflict, ack(2, 1, 11), otherVote} {
-		s.Hold(codec.LaneAppend, p)
+		s.Hold(codec.LaneAppend, &p)
 	}
 	var got []string
-	s.Release(func(_ codec.Lane, p codec.Packet) {
+	s.Release(func(_ codec.Lane, p *codec.Packet) {
 		got = append(got, fmt.Sprintf("%d:%d:%d", p.Node, p.Message.Stream, p.Message.Log.Index))
 	})
 	want := []string{"2:1:5", "3:1:5", "2:2:7", "2:1:9", "2:1:11", "2:1:12"}

@@ -79,47 +79,50 @@ func (s *StreamStage) Wrote(f codec.Frame) {
 	}
 }
 
-// Send queues a packet, which must not carry a frame yet. meta describes the frame to send with it,
-// if any. A witness gets only the frame's header, which is made from meta and never read from the
-// log. Nothing is sent before [StreamStage.Flush].
-func (s *StreamStage) Send(lane codec.Lane, p codec.Packet, meta codec.FrameMeta) {
+// Send queues a copy of a packet, which must not carry a frame yet. meta describes the frame to send
+// with it, and may be nil or zero. A witness gets only the frame's header, which is made from meta
+// and never read from the log. Nothing is sent before [StreamStage.Flush].
+func (s *StreamStage) Send(lane codec.Lane, p *codec.Packet, meta *codec.FrameMeta) {
 	if lane != codec.LaneAppend {
-		s.out[lane] = append(s.out[lane], p)
+		blocks.Add(&s.out[lane], p)
 		return
 	}
-	sp := streamPacket{p, meta, s.truncations}
+	if meta == nil {
+		meta = &noFrame
+	}
 	if c := s.waiting[p.Node]; c != nil {
-		c.packets = append(c.packets, sp)
+		c.packets = append(c.packets, streamPacket{*p, *meta, s.truncations})
 		c.data += len(p.Data.Bytes())
 		return
 	}
-	s.sendAppend(sp)
+	s.sendAppend(p, meta, s.truncations)
 }
+
+// noFrame is never modified.
+var noFrame codec.FrameMeta
 
 // sendAppend queues the packet with its frame. It returns false if the packets behind it can't
 // follow, because the frame must be read first or no longer exists.
-func (s *StreamStage) sendAppend(sp streamPacket) bool {
-	p, meta := &sp.packet, &sp.meta
+func (s *StreamStage) sendAppend(p *codec.Packet, meta *codec.FrameMeta, truncations uint64) bool {
+	var f codec.Frame
 	switch {
 	case meta.IsZero():
 	case meta.HeaderOnly:
-		p.Frame = codec.HeaderFrame(*meta)
+		f = codec.HeaderFrame(*meta)
+	case describes(meta, s.newest):
+		f = s.newest
 	default:
-		f, ok := s.newest, true
-		if f.IsZero() || !describes(meta, f) {
-			f, ok = s.log.Frame(meta.First)
-		}
-		if !ok {
-			s.awaitCold(sp)
+		var ok bool
+		if f, ok = s.log.Frame(meta.First); !ok {
+			s.awaitCold(streamPacket{*p, *meta, truncations})
 			return false
 		}
 		if !describes(meta, f) {
 			s.lose(p.Node)
 			return false
 		}
-		p.Frame = f
 	}
-	s.out[codec.LaneAppend] = append(s.out[codec.LaneAppend], sp.packet)
+	blocks.Add(&s.out[codec.LaneAppend], p).Frame = f
 	return true
 }
 
@@ -192,7 +195,7 @@ func (s *StreamStage) Loaded(cold ColdFrame) error {
 	c.packets = c.packets[1:]
 	for len(c.packets) > 0 {
 		next := c.packets[0]
-		if !s.sendAppend(next) {
+		if !s.sendAppend(&next.packet, &next.meta, next.truncations) {
 			// The stream has ended, or next stays first and waits for its own frame.
 			return nil
 		}
@@ -242,6 +245,9 @@ func (s *StreamStage) Lost(dst []codec.NodeID) []codec.NodeID {
 	s.lost = s.lost[:0]
 	return dst
 }
+
+// HasLost reports whether [StreamStage.Lost] would append a peer.
+func (s *StreamStage) HasLost() bool { return len(s.lost) > 0 }
 
 // ColdReads returns how many frames were read back from the log.
 func (s *StreamStage) ColdReads() uint64 { return s.reads }

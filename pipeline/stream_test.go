@@ -48,7 +48,7 @@ func newStreamHarness(t *testing.T) *streamHarness {
 }
 
 func (h *streamHarness) send(to codec.NodeID, index codec.Index) {
-	h.stage.Send(codec.LaneAppend, codec.Packet{Node: to}, h.log.cold[index].Meta())
+	h.stage.Send(codec.LaneAppend, &codec.Packet{Node: to}, new(h.log.cold[index].Meta()))
 }
 
 // finishReads answers every pending read and passes the frames to Loaded.
@@ -79,9 +79,9 @@ func TestLaneKeepsItsOrderBehindColdFrames(t *testing.T) {
 	h.send(2, 2)
 	h.send(2, 5)
 	h.send(2, 3)
-	h.stage.Send(codec.LaneAppend, codec.Packet{Node: 2}, codec.FrameMeta{})
+	h.stage.Send(codec.LaneAppend, &codec.Packet{Node: 2}, nil)
 	h.send(3, 6)
-	h.stage.Send(codec.LaneControl, codec.Packet{Node: 2}, codec.FrameMeta{})
+	h.stage.Send(codec.LaneControl, &codec.Packet{Node: 2}, nil)
 	if got := h.flushed(); got != "[control>2:empty append>2:4 append>3:6]" {
 		t.Fatalf("before the read: %s", got)
 	}
@@ -106,7 +106,7 @@ func TestOverwrittenFrameEndsTheStream(t *testing.T) {
 	h := newStreamHarness(t)
 	meta := h.log.cold[5].Meta()
 	h.log.hot[5] = testFrame(t, 2, 5, "another leader's")
-	h.stage.Send(codec.LaneAppend, codec.Packet{Node: 2}, meta)
+	h.stage.Send(codec.LaneAppend, &codec.Packet{Node: 2}, &meta)
 	if lost := h.stage.Lost(nil); len(lost) != 1 || lost[0] != 2 {
 		t.Fatalf("lost %v, want peer 2", lost)
 	}
@@ -163,12 +163,12 @@ func TestFrameForWitnessIsItsHeader(t *testing.T) {
 	h := newStreamHarness(t)
 	header := h.log.cold[2].Meta()
 	header.HeaderOnly, header.Size = true, codec.FrameHeaderSize
-	h.stage.Send(codec.LaneAppend, codec.Packet{Node: 2}, header)
+	h.stage.Send(codec.LaneAppend, &codec.Packet{Node: 2}, &header)
 	if got := h.flushed(); got != "[append>2:2]" || len(h.log.reads) != 0 {
 		t.Fatalf("sent %s after %d reads, want the header of frame 2 at once", got, len(h.log.reads))
 	}
 	h.send(3, 1)
-	h.stage.Send(codec.LaneAppend, codec.Packet{Node: 3}, header)
+	h.stage.Send(codec.LaneAppend, &codec.Packet{Node: 3}, &header)
 	if got := h.flushed(); got != "[]" {
 		t.Fatalf("sent %s before the frame ahead of it was read", got)
 	}
@@ -226,7 +226,7 @@ func TestOnlyAppendsAreLostWithAFrame(t *testing.T) {
 			if kind != codec.MessageAppend {
 				p.Data = codec.SealData(make([]byte, codec.DataHeaderSize+1))
 			}
-			h.stage.Send(codec.LaneAppend, p, codec.FrameMeta{})
+			h.stage.Send(codec.LaneAppend, &p, nil)
 		}
 		h.send(2, 1)
 		h.send(2, 2)
@@ -251,7 +251,7 @@ func TestDataBehindAColdFrameIsCounted(t *testing.T) {
 	h := newStreamHarness(t)
 	data := codec.SealData(make([]byte, codec.DataHeaderSize+10))
 	send := func(to codec.NodeID) {
-		h.stage.Send(codec.LaneAppend, codec.Packet{Node: to, Data: data}, codec.FrameMeta{})
+		h.stage.Send(codec.LaneAppend, &codec.Packet{Node: to, Data: data}, nil)
 	}
 	send(2) // nothing is waiting before it
 	h.send(2, 1)
@@ -295,9 +295,9 @@ func TestStagesFreeTheBuffersOfABurst(t *testing.T) {
 	const burst = 10_000
 	streams, commits := newStreamHarness(t).stage, NewCommitStage(&fakeLog{})
 	for range burst {
-		commits.Hold(codec.LaneAppend, codec.Packet{Node: 2})
+		commits.Hold(codec.LaneAppend, &codec.Packet{Node: 2})
 	}
-	commits.Release(func(lane codec.Lane, p codec.Packet) { streams.Send(lane, p, codec.FrameMeta{}) })
+	commits.Release(func(lane codec.Lane, p *codec.Packet) { streams.Send(lane, p, nil) })
 	streams.Flush()
 	if kept := cap(commits.held) + cap(streams.out[codec.LaneAppend]); kept >= burst {
 		t.Errorf("the stages keep room for %d packets", kept)

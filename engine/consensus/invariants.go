@@ -16,10 +16,9 @@ type stateBefore struct {
 }
 
 func (s *stateBefore) take(c *Core) {
-	*s = stateBefore{
-		vote: c.vote, commit: c.commit, flushedSeq: c.flushedSeq, seq: c.seq,
-		base: c.log.base.Index, snapshot: c.snapshot.Index,
-	}
+	s.vote, s.commit = c.vote, c.commit
+	s.flushedSeq, s.seq = c.flushedSeq, c.seq
+	s.base, s.snapshot = c.log.base.Index, c.snapshot.Index
 }
 
 // checkInvariants panics if a step left a state that no input may cause. These checks cost a few

@@ -63,10 +63,11 @@ type electorate struct {
 	membership *codec.Membership // nil before initialization
 	at         codec.LogID       // log id of its entry
 	sets       []voterSet
-	voter      []bool  // by position: votes in any set
-	witness    []bool  // by position: stores frame headers only
-	priority   []uint8 // by position: preference as leader, greater values first
-	self       int     // this node's position, -1 if it is not a member
+	nodes      []codec.NodeID // by position, ascending
+	voter      []bool         // by position: votes in any set
+	witness    []bool         // by position: stores frame headers only
+	priority   []uint8        // by position: preference as leader, greater values first
+	self       int            // this node's position, -1 if it is not a member
 }
 
 func newElectorate(self codec.NodeID, m *codec.Membership, at codec.LogID) electorate {
@@ -74,10 +75,12 @@ func newElectorate(self codec.NodeID, m *codec.Membership, at codec.LogID) elect
 	if m == nil {
 		return e
 	}
+	e.nodes = make([]codec.NodeID, len(m.Nodes))
 	e.voter = make([]bool, len(m.Nodes))
 	e.witness = make([]bool, len(m.Nodes))
 	e.priority = make([]uint8, len(m.Nodes))
 	for i, n := range m.Nodes {
+		e.nodes[i] = n.ID
 		e.witness[i], e.priority[i] = n.Witness, n.Priority
 	}
 	for i := range m.Configs {
@@ -143,18 +146,9 @@ func includesQuorum(m *codec.Membership, allowed func(codec.NodeID) bool, use Qu
 	return e.hold(has, use)
 }
 
-func (e *electorate) position(id codec.NodeID) int {
-	if e.membership == nil {
-		return -1
-	}
-	i, ok := slices.BinarySearchFunc(e.membership.Nodes, id, func(n codec.Node, id codec.NodeID) int {
-		return cmp.Compare(n.ID, id)
-	})
-	if !ok {
-		return -1
-	}
-	return i
-}
+// position returns -1 for a node that is no member. It searches linearly, since most groups have
+// three.
+func (e *electorate) position(id codec.NodeID) int { return slices.Index(e.nodes, id) }
 
 func (e *electorate) positions(ids []codec.NodeID) []int {
 	positions := make([]int, len(ids))
@@ -268,8 +262,13 @@ func gather[T any](values []T, positions []int, scratch []T) []T {
 	return scratch
 }
 
-// kthLargest returns the k-th largest value, counted from 1, and sorts values.
+// kthLargest returns the k-th largest value, counted from 1, and sorts values. For so few of them,
+// [slices.Sort] takes longer to get to its insertion sort than that takes.
 func kthLargest[T cmp.Ordered](values []T, k int) T {
-	slices.Sort(values)
+	for i := 1; i < len(values); i++ {
+		for j := i; j > 0 && values[j] < values[j-1]; j-- {
+			values[j], values[j-1] = values[j-1], values[j]
+		}
+	}
 	return values[len(values)-k]
 }

@@ -40,6 +40,10 @@ func (l *raftLog) recovered() (codec.LogID, bool) {
 // be answered with it. A later recovery may have left out everything after that entry, so the
 // answer must not claim all entries committed here.
 func (c *Core) beforeRecovery(in *Input) (before codec.LogID, ok bool) {
+	if !in.Frame.IsZero() {
+		// This is no probe. [Core.takeFrame] recognizes a later recovery by its first entry.
+		return codec.LogID{}, false
+	}
 	own, recovered := c.log.recovered()
 	if !recovered || !c.probeMaySupersede(in, own) {
 		return codec.LogID{}, false
@@ -48,7 +52,7 @@ func (c *Core) beforeRecovery(in *Input) (before codec.LogID, ok bool) {
 	return before, true
 }
 
-// probeMaySupersede reports whether an append is a probe whose sender may belong to a later
+// probeMaySupersede reports whether the sender of a probe may belong to a later
 // recovery than this log's, which begins with the entry own.
 func (c *Core) probeMaySupersede(in *Input, own codec.LogID) bool {
 	probed := in.Message.Log
@@ -59,9 +63,6 @@ func (c *Core) probeMaySupersede(in *Input, own codec.LogID) bool {
 	case own.Index <= c.log.base.Index+1:
 		// The log has no entries from before its recovery. As with a log whose recovery was purged
 		// too, a probe that contradicts it stops the node.
-		return false
-	case !in.Frame.IsZero():
-		// This is no probe. [Core.takeFrame] recognizes a later recovery by its first entry.
 		return false
 	case c.logObsolete:
 		// The log no longer counts, and the node already waits for the leader's snapshot.

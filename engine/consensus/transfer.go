@@ -3,6 +3,7 @@ package consensus
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/codec"
@@ -416,7 +417,7 @@ func (c *Core) transferToPreferred() {
 	default:
 		priorityToBeat = int(c.members.priority[c.members.self])
 	}
-	if c.now < backoff.at {
+	if c.now < backoff.at || int(slices.Max(c.members.priority)) <= priorityToBeat {
 		return
 	}
 	next := c.nextLeader()

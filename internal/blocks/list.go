@@ -47,11 +47,11 @@ func (l *List[T]) Len() int { return l.n }
 // At returns the element at a position. It must not be changed (see Set), and is valid until the
 // next Push.
 func (l *List[T]) At(i int) *T {
-	i += l.skip
-	if b := &l.blocks[i/size]; b.plain != nil {
-		return &b.plain[i%size]
+	at := uint(i + l.skip)
+	if b := &l.blocks[at/size]; b.plain != nil {
+		return &b.plain[at%size]
 	}
-	return &l.thaw(i / size)[i%size]
+	return &l.thaw(int(at / size))[at%size]
 }
 
 // Set replaces the element at a position.
@@ -158,31 +158,37 @@ func (l *List[T]) FindLast(is func(*T) bool) int {
 	if l.n == 0 {
 		return -1
 	}
-	in := lastThat(0, len(l.blocks), func(i int) bool { return i == 0 || is(l.blocks[i].head()) })
-	from, to := max(in*size-l.skip, 0), min((in+1)*size-l.skip, l.n)
-	return lastThat(from, to, func(i int) bool { return is(l.At(i)) })
+	// The first block is not asked, since its head may have been removed.
+	number := len(l.blocks) - 1
+	if number > 0 && !is(l.blocks[number].head()) {
+		number = 1 + lastThat(l.blocks[1:number], func(b *block[T]) bool { return is(b.head()) })
+	}
+	plain := l.blocks[number].plain
+	if plain == nil {
+		plain = l.thaw(number)
+	}
+	if number == 0 {
+		return lastThat(plain[l.skip:], is)
+	}
+	return number*size - l.skip + lastThat(plain, is)
 }
 
-// lastThat returns the last number in [from, to) for which is returns true, or -1. It searches near
-// the end first.
-func lastThat(from, to int, is func(int) bool) int {
-	lo, hi := from-1, to // is(lo) is true, is(hi) is false
-	for step := 1; step <= to-from; step *= 2 {
-		if is(to - step) {
-			lo = to - step
+// lastThat is [List.FindLast] for a slice.
+func lastThat[T any](s []T, is func(*T) bool) int {
+	lo, hi := -1, len(s) // is(lo) is true, is(hi) is false
+	for step := 1; step <= len(s); step *= 2 {
+		if is(&s[len(s)-step]) {
+			lo = len(s) - step
 			break
 		}
-		hi = to - step
+		hi = len(s) - step
 	}
 	for hi-lo > 1 {
-		if mid := lo + (hi-lo)/2; is(mid) {
+		if mid := lo + (hi-lo)/2; is(&s[mid]) {
 			lo = mid
 		} else {
 			hi = mid
 		}
-	}
-	if lo < from {
-		return -1
 	}
 	return lo
 }

@@ -73,6 +73,9 @@ func pack[T any](b []T) []byte {
 			went := v - last[i]
 			off := went - step[i]
 			last[i], step[i] = v, went
+			if off == 0 { // as for most words
+				continue
+			}
 			zigzag := off<<1 ^ uint32(int32(off)>>31)
 			kind := kindOf[bits.Len32(zigzag)]
 			binary.LittleEndian.PutUint32(out[pos:], zigzag)

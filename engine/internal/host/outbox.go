@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/internal/blocks"
 )
 
 // Outbox collects the packets of several groups, so that those for the same peer go out in one
@@ -33,7 +34,7 @@ func (o *Outbox) Send(lane codec.Lane, packets []codec.Packet) {
 	for i := range packets {
 		box := o.box(packets[i].Node)
 		box.used = true
-		box.lanes[lane] = append(box.lanes[lane], packets[i])
+		blocks.Add(&box.lanes[lane], &packets[i])
 	}
 }
 

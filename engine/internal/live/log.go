@@ -100,10 +100,13 @@ type watchedLog struct {
 	l *Loop
 	// copies is set if the log is known to keep no pointer to a [codec.LogWrite] after Submit.
 	copies bool
+	// trimmer and releaser are the log, if it has those methods.
+	trimmer  optional.Trimmer
+	releaser optional.Releaser
 }
 
 // Submit implements [contract.GroupLog]. It makes the log measure sampled writes.
-func (w watchedLog) Submit(lw *codec.LogWrite) {
+func (w *watchedLog) Submit(lw *codec.LogWrite) {
 	lw.Timed = w.l.timed(lw)
 	w.l.srv.Hosted.countWrite(lw.Frame)
 	// A custom log may keep the pointer, so it gets its own copy.
@@ -115,27 +118,29 @@ func (w watchedLog) Submit(lw *codec.LogWrite) {
 }
 
 // Progress implements [replica.Log].
-func (w watchedLog) Progress() (flushed, others uint64) {
+func (w *watchedLog) Progress() (flushed, others uint64) {
 	return w.l.box.Progress()
 }
 
 // Trim implements [replica.Log] for logs that free memory only at the next write, unless they are
 // asked to.
-func (w watchedLog) Trim() {
-	if log, ok := w.GroupLog.(optional.Trimmer); ok {
-		log.Trim()
+func (w *watchedLog) Trim() {
+	if w.trimmer != nil {
+		w.trimmer.Trim()
 	}
 }
 
 // Release implements [replica.Log] for logs that can keep fewer frames in memory.
-func (w watchedLog) Release(upTo codec.Index) {
-	if log, ok := w.GroupLog.(optional.Releaser); ok {
-		log.Release(upTo)
+func (w *watchedLog) Release(upTo codec.Index) {
+	if w.releaser != nil {
+		w.releaser.Release(upTo)
 	}
 }
 
-func watchLog(log contract.GroupLog, l *Loop) watchedLog {
-	w := watchedLog{GroupLog: log, l: l}
+func watchLog(log contract.GroupLog, l *Loop) *watchedLog {
+	w := &watchedLog{GroupLog: log, l: l}
+	w.trimmer, _ = log.(optional.Trimmer)
+	w.releaser, _ = log.(optional.Releaser)
 	switch log.(type) {
 	case *wal.Group, *wal.MemoryGroup:
 		w.copies = true

@@ -200,7 +200,7 @@ type watchedTransport struct {
 }
 
 // Connected reports whether the transport has a connection to a peer, or true if it can't tell.
-func (w watchedTransport) Connected(id codec.NodeID, lane codec.Lane) bool {
+func (w *watchedTransport) Connected(id codec.NodeID, lane codec.Lane) bool {
 	t, knows := w.l.srv.Owner.Transport.(optional.ConnectionReporter)
 	if knows && !t.Connected(id, lane) {
 		return false
@@ -211,7 +211,7 @@ func (w watchedTransport) Connected(id codec.NodeID, lane codec.Lane) bool {
 }
 
 // Send implements [contract.Transport]. It records when sampled writes are sent.
-func (w watchedTransport) Send(lane codec.Lane, packets []codec.Packet) {
+func (w *watchedTransport) Send(lane codec.Lane, packets []codec.Packet) {
 	w.l.Stages.Sent(packets, w.l.time)
 	if w.l.out != nil {
 		w.l.out.Send(lane, packets)

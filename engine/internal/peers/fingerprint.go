@@ -97,7 +97,7 @@ func (t *Table) saveFingerprint() {
 func (t *Table) adoptFingerprint() {
 	s := t.member.Status()
 	follows := s.Role != consensus.Leader && s.Leader != 0
-	if t.fingerprint != 0 || !follows || t.core.Membership() == nil {
+	if !follows || t.core.Membership() == nil {
 		return
 	}
 	leader := &t.find(s.Leader).cluster

@@ -52,6 +52,7 @@ type common struct {
 	in       consensus.Input
 	out      consensus.Output
 	logWrite codec.LogWrite // the write of the newest step
+	packet   codec.Packet   // without a frame or data
 	lost     []codec.NodeID
 	peers    []consensus.PeerStatus
 

@@ -10,7 +10,7 @@ import (
 // SendControl queues a message that is not part of Raft.
 func (r *common) SendControl(to codec.NodeID, m control.Message) {
 	stream, p := control.Encode(r.cfg.Group, to, m)
-	r.streams.Send(stream, p, codec.FrameMeta{})
+	r.streams.Send(stream, &p, nil)
 }
 
 // receiveControl dispatches a control message. Those of newer versions, and malformed ones, decode
@@ -55,7 +55,7 @@ func (p peering) Notice(n event.Notice) {
 func (p peering) Refused(id codec.NodeID, cause error) { p.operations.refused(id, cause) }
 
 func (p peering) Send(stream codec.Lane, packet codec.Packet) {
-	p.streams.Send(stream, packet, codec.FrameMeta{})
+	p.streams.Send(stream, &packet, nil)
 }
 
 // Unreported returns the voters that this member, which was restored, has yet to hear.

@@ -68,11 +68,8 @@ func mayHoldTime(f *codec.FrameMeta) bool {
 		f.Size <= codec.FrameHeaderSize+int(f.Count)*timeEntryBytesMax
 }
 
-// noteFrame is called for each frame that the leader has sent.
+// noteFrame is called for each frame of the leader that [mayHoldTime].
 func (t *entryTimes) noteFrame(f codec.Frame, meta *codec.FrameMeta) {
-	if !mayHoldTime(meta) {
-		return
-	}
 	var space [timeFrameEntriesMax]codec.Entry
 	entries, err := f.AppendEntries(space[:0])
 	if err != nil {
@@ -167,10 +164,7 @@ func (t *entryTimes) pollRound() {
 // writes reports whether this member leads a group whose entries have a time.
 func (t *entryTimes) writes() bool {
 	r := t.r
-	if r.status.Role != consensus.Leader || r.failure != nil {
-		return false
-	}
-	return r.applier.Time() != 0 || r.cfg.EntryTime
+	return (r.applier.Time() != 0 || r.cfg.EntryTime) && r.status.Role == consensus.Leader && r.failure == nil
 }
 
 func (t *entryTimes) mayWrite() bool { return !t.r.status.Blocked && !t.waits() && t.writes() }
@@ -183,6 +177,11 @@ func (t *entryTimes) beforeProposals() {
 	if t.r.now >= t.freshTo && t.writes() {
 		t.write()
 	}
+}
+
+// inUse reports whether this member writes the time or has yet to end a poll.
+func (t *entryTimes) inUse() bool {
+	return t.poll.open() || t.writes()
 }
 
 // round writes the time if it is due without proposals.

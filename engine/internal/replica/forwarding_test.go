@@ -131,7 +131,7 @@ func TestAnswersBehindAColdFrameAreBounded(t *testing.T) {
 		r.submitted(x)
 		return x[0].answer.Message
 	}
-	r.streams.Send(codec.LaneAppend, codec.Packet{Node: 2}, codec.FrameMeta{First: 1, Count: 1})
+	r.streams.Send(codec.LaneAppend, &codec.Packet{Node: 2}, &codec.FrameMeta{First: 1, Count: 1})
 	for _, want := range []codec.Status{codec.StatusOK, codec.StatusOK, codec.StatusRefused, codec.StatusRefused} {
 		if m := answer(2, 100); m.Status != want || m.Log != at {
 			t.Errorf("answered %+v, want status %v", m, want)

@@ -34,28 +34,30 @@ type Inbox struct {
 
 // Reset empties the inbox but keeps its memory.
 func (in *Inbox) Reset() {
-	// Elements beyond the new length would still keep payloads and callers in memory.
-	clear(in.Packets)
-	clear(in.Refused)
-	clear(in.Cold)
-	clear(in.Results)
-	clear(in.Reads)
-	clear(in.Requests)
-	in.Packets = blocks.Trim(in.Packets[:0])
+	empty(&in.Packets)
+	in.Packets = blocks.Trim(in.Packets)
+	empty(&in.Refused)
+	empty(&in.Cold)
+	empty(&in.Results)
+	empty(&in.Reads)
+	empty(&in.Requests)
 	in.Downs = in.Downs[:0]
 	in.Ended = in.Ended[:0]
 	in.Broken = in.Broken[:0]
 	in.Trusted = in.Trusted[:0]
-	in.Refused = in.Refused[:0]
-	in.Cold = in.Cold[:0]
-	in.Results = in.Results[:0]
 	in.Records = in.Records[:0]
-	in.Reads = in.Reads[:0]
-	in.Requests = in.Requests[:0]
 	in.Failure = nil
 	in.Apply = nil
 	in.Relayed = 0
 	in.RelayedAt = 0
+}
+
+// empty clears the elements too, since they would keep payloads and callers in memory.
+func empty[T any](s *[]T) {
+	if len(*s) > 0 {
+		clear(*s)
+		*s = (*s)[:0]
+	}
 }
 
 // Deliver adds packets until the inbox holds bytesMax bytes of them, and returns how many it
@@ -67,7 +69,7 @@ func (in *Inbox) Deliver(packets []codec.Packet, bytes *int, bytesMax int) (drop
 			return len(packets) - i
 		}
 		*bytes += codec.MessageHeaderSize + len(packets[i].Body())
-		in.Packets = append(in.Packets, packets[i])
+		blocks.Add(&in.Packets, &packets[i])
 	}
 	return 0
 }

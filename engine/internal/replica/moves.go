@@ -32,9 +32,6 @@ func (m *moves) hurry() { m.due, m.wait = 0, 0 }
 
 func (m *moves) round() {
 	r := m.r
-	if r.now < m.due {
-		return
-	}
 	m.wait = min(max(2*m.wait, r.cfg.HeartbeatInterval), checkIntervalMax)
 	m.due = r.now.Add(m.wait)
 	now := r.core.Membership()

@@ -47,6 +47,8 @@ type durableWait struct {
 	to  Caller
 }
 
+func (ops *operations) hasWork() bool { return len(ops.open)+len(ops.done) > 0 }
+
 // round advances every operation, repeatedly as long as one of them takes a step.
 func (ops *operations) round(r *Replica) {
 	if len(ops.done) > 0 {

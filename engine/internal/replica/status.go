@@ -41,7 +41,7 @@ type PublishedStatus struct {
 }
 
 // facts are the only part of the status that can change while a leader is heard. They are compared
-// after each step.
+// in each round.
 type facts struct {
 	Leads  bool
 	leader codec.NodeID
@@ -59,6 +59,12 @@ type facts struct {
 	awaitsReports bool
 	// Removed is set once the member knows that it was removed from the cluster.
 	Removed *contract.RemovedError
+}
+
+// names reports whether the status has a leader, and it is the core's. Other news can wait for the
+// end of the round.
+func (s *PublishedStatus) names(core *consensus.Status) bool {
+	return s.leader != 0 && s.leader == core.Leader && s.Vote == core.Vote
 }
 
 // Has reports whether a node is a member.
@@ -221,7 +227,7 @@ func (r *common) RefuseAsNonLeader() error {
 // updatePublishedStatus publishes this member's status if it is new.
 func (r *Replica) updatePublishedStatus() {
 	known := r.currentFacts()
-	// This runs after every step, and while a leader is heard nothing but the facts can change.
+	// This runs in every round, and while a leader is heard nothing but the facts can change.
 	if known.leader != 0 && known == r.publishedStatus.facts {
 		return
 	}

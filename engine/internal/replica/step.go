@@ -55,25 +55,36 @@ func (r *Replica) handleOutput(inputFrame codec.Frame) {
 		// The peer table withholds a leader's messages from a peer that may belong to another
 		// cluster or is too old. To the core that is a lost message, which it resends.
 		if r.table.Outgoing(s) {
-			r.streams.Send(s.Lane, codec.Packet{Node: s.To, Message: s.Message}, s.Frame)
+			r.streams.Send(s.Lane, r.packetOf(s), &s.Frame)
 		}
 	}
 	for i := range out.AfterFlush {
 		s := &out.AfterFlush[i]
 		if r.table.Outgoing(s) {
-			r.commits.Hold(s.Lane, codec.Packet{Node: s.To, Message: s.Message})
+			r.commits.Hold(s.Lane, r.packetOf(s))
 		}
 	}
 	if out.Fatal != nil {
 		r.Fail(out.Fatal)
 		return
 	}
-	r.reads.answered(out.Reads)
+	if len(out.Reads) > 0 {
+		r.reads.answered(out.Reads)
+	}
 	r.noteEvents()
-	r.updatePublishedStatus()
+	if len(out.Events) > 0 || !r.publishedStatus.names(&r.status) {
+		r.updatePublishedStatus()
+	}
 	if r.observer != nil {
 		r.observer.Stepped(&r.in, out)
 	}
+}
+
+// packetOf returns the packet for a message of the core. It is valid until the next call.
+func (r *Replica) packetOf(s *consensus.Send) *codec.Packet {
+	r.packet.Node = s.To
+	r.packet.Message = s.Message
+	return &r.packet
 }
 
 // write submits a step's writes. It returns false if the frame can't be built; the member has
@@ -128,7 +139,9 @@ func (r *Replica) noteFlushed() {
 	} else {
 		r.Step(consensus.Input{Kind: consensus.InputFlushed, Seq: seq})
 	}
-	r.operations.flushed(seq)
+	if len(r.operations.writes) > 0 {
+		r.operations.flushed(seq)
+	}
 }
 
 // noteEvents refreshes the cached status, and handles the events of the last step.
@@ -165,6 +178,7 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		r.requestRound() // to take the proposals that waited
 		r.notice(contract.TransferEnded{Target: e.Peer, Leading: r.status.Role == consensus.Leader})
 	case consensus.MembershipChanged:
+		r.levels.noteMembership(r.core.Membership())
 		r.members.changed()
 	case consensus.PeerLost:
 		lost := contract.PeerLost{Peer: e.Peer}
@@ -224,11 +238,8 @@ func (r *Replica) endedBy(e consensus.Ending) error {
 // reportLost tells the core of the peers whose append stream has ended. It repeats until there are
 // none, since each of these steps may end another stream.
 func (r *Replica) reportLost() {
-	for r.failure == nil {
+	for r.failure == nil && r.streams.HasLost() {
 		r.lost = r.streams.Lost(r.lost[:0])
-		if len(r.lost) == 0 {
-			return
-		}
 		for _, id := range r.lost {
 			r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: id})
 		}

@@ -63,10 +63,8 @@ func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 
 func (u *unreadable) deadline() consensus.Instant { return u.retryAt.deadline() }
 
-func (u *unreadable) round() {
-	if !u.retryAt.expired(u.r.now) {
-		return
-	}
+// retry is called once retryAt has expired.
+func (u *unreadable) retry() {
 	u.retryAt = timer{}
 	// No snapshot contains the frame yet, so let the core try the log again.
 	if u.last > u.r.status.Snapshot.Index {

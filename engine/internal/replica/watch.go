@@ -61,6 +61,9 @@ func (d *diskWatch) waits(now consensus.Instant) time.Duration {
 	return time.Duration(now - d.waiting)
 }
 
+// hasWork reports whether a stall may have begun or ended.
+func (d *diskWatch) hasWork() bool { return d.stalled || d.flushed < d.submitted }
+
 func (d *diskWatch) round() {
 	now := d.r.now
 	waits := d.waits(now)
@@ -103,9 +106,6 @@ const silentTimeouts = 3
 
 func (s *silenceWatch) round() {
 	r := s.r
-	if r.now < s.nextCheck {
-		return
-	}
 	s.nextCheck = r.now.Add(r.cfg.ElectionTimeoutMin)
 	if r.status.Role == consensus.Leader {
 		s.checkPeers()

@@ -23,10 +23,11 @@ type Work struct {
 
 // Reset empties the work for the next round.
 func (w *Work) Reset() {
-	clear(w.Notices)
-	clear(w.Answers)
-	clear(w.Reads)
-	*w = Work{Notices: w.Notices[:0], Answers: w.Answers[:0], Reads: w.Reads[:0]}
+	empty(&w.Notices)
+	empty(&w.Answers)
+	empty(&w.Reads)
+	w.Peers = nil
+	w.Deadline, w.Idle = 0, consensus.Idle{}
 }
 
 // notice reports an event to the caller.

@@ -10,16 +10,11 @@ import (
 // logWriteTo converts a step's writes for the log. inputFrame is the frame of an append, the sealed
 // frame of a proposal, or zero. Errors wrap [codec.ErrCorrupt] if it is damaged.
 func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame) (err error) {
-	*out = codec.LogWrite{
-		Seq:         w.Seq,
-		HasVote:     w.HasVote,
-		Vote:        w.Vote,
-		HasTruncate: w.HasTruncate,
-		Truncate:    w.Truncate,
-		Commit:      w.Commit,
-		Jump:        w.Jump,
-		Purge:       w.Purge,
-	}
+	*out = codec.LogWrite{}
+	out.Seq, out.Commit = w.Seq, w.Commit
+	out.HasVote, out.Vote = w.HasVote, w.Vote
+	out.HasTruncate, out.Truncate = w.HasTruncate, w.Truncate
+	out.Jump, out.Purge = w.Jump, w.Purge
 	if w.Frame.IsZero() {
 		return nil
 	}
@@ -33,8 +28,8 @@ func logWriteTo(out *codec.LogWrite, w *consensus.Write, inputFrame codec.Frame)
 // start. For an entry that the core created, it builds a no-op or membership frame.
 func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	meta := w.Frame
-	if holdsWrite(inputFrame, &meta) {
-		if inputFrame.Meta().First == meta.First {
+	if got := inputFrame.Meta(); holdsWrite(&got, &meta) {
+		if got.First == meta.First {
 			return inputFrame, nil
 		}
 		return codec.CutFrame(inputFrame, meta.First, meta.Last())
@@ -56,13 +51,9 @@ func frameOf(w *consensus.Write, inputFrame codec.Frame) (codec.Frame, error) {
 	return f, err
 }
 
-// holdsWrite reports whether inputFrame holds a write's entries. It need not: a leader that refuses
+// holdsWrite reports whether a step's frame holds a write's entries. It need not: a leader that refuses
 // a deposed leader's append may append an entry of its own in the same step.
-func holdsWrite(inputFrame codec.Frame, meta *codec.FrameMeta) bool {
-	if inputFrame.IsZero() {
-		return false
-	}
-	got := inputFrame.Meta()
-	return got.Leader == meta.Leader && got.Kind == meta.Kind &&
+func holdsWrite(got, meta *codec.FrameMeta) bool {
+	return !got.IsZero() && got.Leader == meta.Leader && got.Kind == meta.Kind &&
 		got.First <= meta.First && got.Last() == meta.Last()
 }

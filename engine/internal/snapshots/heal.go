@@ -39,9 +39,6 @@ func (g *Group) healWants() bool {
 // healRound purges a damaged entry once that is possible. The core refuses while a peer is catching
 // up from an earlier one.
 func (g *Group) healRound() {
-	if g.damaged == 0 {
-		return
-	}
 	covered := g.newest.Base.ID.Index
 	// A witness has no state, so it needs no snapshot to purge.
 	if g.cfg.Witness {

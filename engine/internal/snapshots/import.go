@@ -179,7 +179,7 @@ func (g *Group) isOtherImport(info *snapshot.Info) bool {
 // cluster's state. It waits for a leader's entry on disk, after which the node takes no other
 // import.
 func (g *Group) setOtherImportsAside() {
-	if !g.mayHaveOtherImport || g.load.installing || origin.IsLeaderless(g.member.Status().Flushed) {
+	if g.load.installing || origin.IsLeaderless(g.member.Status().Flushed) {
 		return
 	}
 	g.mayHaveOtherImport = false

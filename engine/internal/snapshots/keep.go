@@ -150,10 +150,8 @@ func (k *keeping) end() {
 	k.share(0)
 }
 
-func (k *keeping) round() {
-	if k.g.member.Now() < k.recheckAt {
-		return
-	}
+// recheck is called at recheckAt.
+func (k *keeping) recheck() {
 	if k.g.send.isSending() {
 		// The peer would lose the entries after its snapshot if it were briefly silent just now.
 		k.recheckAt = k.g.member.Now().Add(keptRecheck)

@@ -117,9 +117,6 @@ func (ss *sending) want(w consensus.SnapshotSend) {
 
 func (ss *sending) round() {
 	g := ss.g
-	if len(ss.sends) == 0 {
-		return
-	}
 	now := g.member.Now()
 	// A node that no longer leads has no peers here, which ends all its sends.
 	ss.peers = ss.peers[:0]

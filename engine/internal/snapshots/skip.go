@@ -55,6 +55,10 @@ type skipping struct {
 	purges bool
 }
 
+func (k *skipping) hasWork() bool {
+	return k.purges || k.since != 0 || k.g.member.Status().Apply != consensus.ApplyCurrent
+}
+
 func (k *skipping) round() {
 	g := k.g
 	now := g.member.Now()
