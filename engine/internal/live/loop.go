@@ -33,7 +33,7 @@ type Loop struct {
 	box       *node.Mailbox
 	out       *host.Outbox // of the worker whose turn it is; nil for none
 	quiet     int          // rounds without work in a row
-	Yielder   host.Yielder // unused on a host, whose workers have their own
+	Runner    *node.Runner // nil on a host
 
 	time *clock.Clock
 	now  consensus.Instant // time of the newest round
@@ -54,10 +54,6 @@ type Loop struct {
 // load.
 func (l *Loop) Round(out *host.Outbox) {
 	l.box.Wake()
-	// On a host, the worker has already yielded for all of its members.
-	if out == nil {
-		l.Yielder.YieldToCallers(l)
-	}
 	l.out = out
 	l.Rounds++
 	l.srv.Hosted.countRound()

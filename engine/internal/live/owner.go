@@ -212,10 +212,10 @@ func (o *Owner) loneSeat() Seat {
 		Owner: o, Group: LoneGroup, Transport: o.Transport,
 		connect: func(l codec.Link) error { return o.Transport.Start(o.Link(l)) },
 		drive: func(l *Loop) (call, start func()) {
-			own := node.NewRunner(l, o.now)
-			return own.Call, func() {
+			l.Runner = node.NewRunner(l, o.now)
+			return l.Runner.Call, func() {
 				// Goroutine: the group's loop; ended and awaited by Close.
-				go own.Run()
+				go l.Runner.Run()
 			}
 		},
 		leave: o.finder.Stop,

@@ -34,6 +34,8 @@ type common struct {
 	deadline consensus.Instant
 	// tickNotBefore postpones that tick after a pause; see [Replica.wake].
 	tickNotBefore consensus.Instant
+	// deferred is the [Work].Idle of the last round.
+	deferred consensus.Idle
 	// status is the core's status after the newest step.
 	status consensus.Status
 	// publishedStatus is the newest status that was published.

@@ -6,7 +6,7 @@ import (
 )
 
 // Wakes reports whether any of the packets must wake the loop, given the messages that idle defers.
-func Wakes(idle consensus.Idle, packets []codec.Packet) bool {
+func Wakes(idle *consensus.Idle, packets []codec.Packet) bool {
 	for i := range packets {
 		if !idle.Ignores(&packets[i].Message) {
 			return true

@@ -300,7 +300,7 @@ func (n *node) connect() error {
 			before := n.inboxBytes
 			n.s.counts[CountCrowded] += n.inbox.Deliver(packets, &n.inboxBytes, n.parts.Receive.Max(n.s.shape.receiveBytes))
 			n.parts.Receive.Add(n.inboxBytes - before)
-			if replica.Wakes(n.work.Idle, packets) {
+			if replica.Wakes(&n.work.Idle, packets) {
 				n.wake()
 			}
 		},
