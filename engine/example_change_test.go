@@ -47,7 +47,7 @@ func openListening(id engine.NodeID) *engine.Raft {
 // returns the leader.
 func elected(ctx context.Context, node *engine.Raft) (engine.Node, error) {
 	for wait := 50 * time.Millisecond; ; wait *= 2 {
-		_ = node.Trigger().Elect() // fails if it already leads, which the others may not know yet
+		_ = node.Trigger().Elect() // refused if another node leads
 		soon, cancel := context.WithTimeout(ctx, wait)
 		leader, err := node.WaitLeader(soon)
 		cancel()

@@ -75,7 +75,7 @@ func (r *Raft) Trigger() Trigger { return Trigger{r} }
 // Elect makes the node start an election, even if elections by timeout are switched off. The usual
 // rules apply: voters reject the candidate if they are in contact with a leader, or if its log is
 // behind theirs, and a node that knows that it lacks a committed entry can't win. It returns once
-// the election has begun; [Raft.WaitLeader] returns the winner.
+// the election has begun; [Raft.WaitLeader] returns the winner. On the leader it does nothing.
 // Errors: one that wraps [ErrMayNotCampaign] or [ErrStopped].
 func (t Trigger) Elect() error {
 	return t.r.live.LogCall("Trigger.Elect", t.r.live.Command(consensus.Input{Kind: consensus.InputElect}))

@@ -35,7 +35,7 @@ func lead(t *testing.T, node *engine.Raft) *engine.Raft {
 	if err := node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})); err != nil {
 		t.Fatal(err)
 	}
-	_ = node.Trigger().Elect() // saves the election timeout; refused if it already leads
+	_ = node.Trigger().Elect() // saves the election timeout
 	must(node.WaitLeader(t.Context()))
 	return node
 }

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -35,4 +36,73 @@ func TestIdle(t *testing.T) {
 
 	l.step(Input{Kind: InputPeerDown, Peer: 3})
 	want(t, "a peer is being probed", l.c.Idle(), Idle{})
+}
+
+// A leader at rest lets answers to its heartbeats wait, except those with news, and one of each peer
+// now and then, by which it measures the round trip.
+func TestLeaderAtRest(t *testing.T) {
+	l := leading(t, nil)
+	cfg := &l.c.cfg
+	reply := func() codec.Message {
+		return codec.Message{
+			Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Group: cfg.Group, Vote: l.c.vote, Log: l.last(),
+			Stream: l.c.lead.base, Stamp: int64(l.now),
+		}
+	}
+	const trip = time.Millisecond
+	rested, timed := 0, 0
+	for l.now < Instant(10*cfg.ElectionTimeoutMax) {
+		l.step(Input{Kind: InputHeartbeat})
+		m, idle := reply(), l.c.Idle()
+		late := idle.Ignores(&m)
+		if late {
+			rested++
+			l.now = l.now.Add(cfg.HeartbeatInterval)
+		} else {
+			timed++
+			l.now = l.now.Add(trip)
+		}
+		for _, peer := range []codec.NodeID{2, 3} {
+			l.step(Input{Kind: InputMessage, Peer: peer, Message: m, Late: late})
+		}
+		want(t, "the round trip", l.c.RoundTrip(2), trip)
+		if !late {
+			l.wait(cfg.HeartbeatInterval)
+		}
+	}
+	want(t, "leads", l.c.Leads(), true)
+	if timed < 9 || rested < 2*timed {
+		t.Fatalf("%d answers could wait, and %d could not", rested, timed)
+	}
+
+	idle := Idle{RestsAt: l.last()}
+	for name, change := range map[string]func(*codec.Message){
+		"a refusal":              func(m *codec.Message) { m.Status = codec.StatusRefused },
+		"a shorter log":          func(m *codec.Message) { m.Log = first },
+		"a node that just began": func(m *codec.Message) { m.Stamp = 0 },
+		"a lost snapshot":        func(m *codec.Message) { m.WantSnapshot = true },
+		"a slow state machine":   func(m *codec.Message) { m.Commit = codec.Index(ApplyBehind) },
+	} {
+		m := reply()
+		change(&m)
+		want(t, "ignores "+name, idle.Ignores(&m), false)
+	}
+	for _, peer := range []codec.NodeID{2, 3} {
+		l.hear(peer, reply())
+	}
+	want(t, "at rest", l.c.Idle(), idle)
+	cfg.LeaseReads = true
+	want(t, "with a lease", l.c.Idle(), Idle{})
+	cfg.LeaseReads = false
+	l.read(1)
+	want(t, "while a read waits", l.c.Idle(), Idle{})
+}
+
+// A leader that was frozen with a write in flight gives its disk the rest of its time.
+func TestPauseIsNoDiskStall(t *testing.T) {
+	const stall = 5 * time.Second
+	l := leading(t, func(cfg *Config) { cfg.DiskStallTimeout = stall })
+	l.propose(1, 100)
+	l.wait(2 * stall)
+	want(t, "leads after the pause", l.c.Leads(), true)
 }

@@ -56,6 +56,8 @@ func (c *Core) checkQuorum() bool {
 	wasPaused := c.now > c.due && time.Duration(c.now-c.due) > c.cfg.HeartbeatInterval
 	if wasPaused {
 		c.grantGrace(2 * c.cfg.HeartbeatInterval)
+		// The goroutines that write may have stood still too; see [Core.checkDisk].
+		c.waitingSince = min(c.now, c.waitingSince+(c.now-c.due))
 	}
 	if c.now < l.quorumDue {
 		return true

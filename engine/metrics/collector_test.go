@@ -71,7 +71,7 @@ func startWatched(t *testing.T) *watched {
 	}
 	// Each attempt gets more time, since the next one ends it.
 	for wait := 50 * time.Millisecond; w.leader == nil; wait *= 2 {
-		_ = first.Trigger().Elect() // refused if it already leads
+		_ = first.Trigger().Elect() // refused if another node leads
 		soon, cancel := context.WithTimeout(t.Context(), wait)
 		if leader, err := first.WaitLeader(soon); err == nil {
 			w.leader = w.nodes[fmt.Sprint(leader.ID)]

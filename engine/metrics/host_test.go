@@ -38,7 +38,7 @@ func openHost(t *testing.T, registry *prometheus.Registry, busiestMax, n int) (*
 		}
 	}
 	for _, group := range groups {
-		_ = group.Trigger().Elect() // saves the election timeout; refused if it already leads
+		_ = group.Trigger().Elect() // saves the election timeout
 		if _, err := group.WaitLeader(t.Context()); err != nil {
 			t.Fatal(err)
 		}

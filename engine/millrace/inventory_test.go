@@ -75,7 +75,7 @@ func (s *tables) create(group engine.GroupID, row string) {
 
 func (s *tables) put(group engine.GroupID, row string) {
 	r, _ := s.host.Group(group)
-	_ = r.Trigger().Elect() // saves the election timeout; refused if it already leads
+	_ = r.Trigger().Elect() // saves the election timeout
 	if _, err := r.WaitLeader(s.Context()); s.check(err) {
 		_, err = r.Propose(s.Context(), []byte(row))
 		s.check(err)

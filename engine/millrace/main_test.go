@@ -122,7 +122,7 @@ func openWith(t *testing.T, cfg engine.Config, sm engine.StateMachine) *engine.R
 func leads(t *testing.T, node *engine.Raft) {
 	t.Helper()
 	for wait := 100 * time.Millisecond; ; wait *= 2 {
-		_ = node.Trigger().Elect() // refused if it already leads
+		_ = node.Trigger().Elect() // refused if another node leads
 		soon, cancel := context.WithTimeout(t.Context(), wait)
 		_, err := node.WaitLeader(soon)
 		cancel()

@@ -112,7 +112,7 @@ func startWith(t *testing.T, r *recorder, nodes int, state engine.StateMachine) 
 	for _, node := range all {
 		leader := engine.Node{}
 		for leader.ID == 0 {
-			_ = all[0].Trigger().Elect() // refused if it already leads
+			_ = all[0].Trigger().Elect() // refused if another node leads
 			soon, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			leader, _ = node.WaitLeader(soon)
 			cancel()

@@ -124,6 +124,9 @@ func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 	control.VoteInfo{Fingerprint: t.fingerprint, Kind: control.KindOf(t.cfg.Witness)}.AddTo(m)
 }
 
+// HasAsked reports whether a peer has sent this process a probe, or asked for its vote.
+func (t *Table) HasAsked(id codec.NodeID) bool { return !t.find(id).cluster.candidacy.IsZero() }
+
 // Probe asks a node for the fingerprint of its cluster.
 func (t *Table) Probe(id codec.NodeID) { t.member.SendControl(id, t.probe()) }
 

@@ -260,7 +260,7 @@ func (g *group) firstMembership() *codec.Membership {
 func (g *group) lead() (_ *group, leader, follower *member) {
 	g.t.Helper()
 	size := len(g.members)
-	g.members[1].inbox.Requests = []Request{Initialize{&answers{}, g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Requests = []Request{Initialize{Caller: &answers{}, Membership: g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.until("all members follow one leader", func() bool {
 		leader = nil
 		for _, m := range g.members {

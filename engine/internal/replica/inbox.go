@@ -123,6 +123,8 @@ type Command struct {
 type Initialize struct {
 	Caller     Caller
 	Membership *codec.Membership
+	// CampaignAfter is the time until the member first campaigns.
+	CampaignAfter time.Duration
 }
 
 // Purge removes the entries up to an index from the log. It is answered once that is durable.

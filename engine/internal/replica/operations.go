@@ -177,13 +177,14 @@ func (i Initialize) begin(r *Replica) {
 		r.answerFailed(i.Caller, r.table.Excluded())
 		return
 	}
-	r.Step(consensus.Input{Kind: consensus.InputInitialize, Membership: r.levels.first(i.Membership)})
+	r.Step(consensus.Input{Kind: consensus.InputInitialize, Membership: r.levels.first(i.Membership), Timeout: i.CampaignAfter})
 	switch {
 	case r.failure != nil:
 		r.answerFailed(i.Caller, r.StopCause())
 	case r.out.Refused:
 		r.answerFailed(i.Caller, i.explain(r, r.out.Reason))
 	default:
+		r.awaitsInitialize = false
 		r.operations.answerWhenDurable(i.Caller)
 	}
 }

@@ -478,7 +478,7 @@ func TestSilentVotersMustNotElectEither(t *testing.T) {
 	g := newGroup(t, 4)
 	first := g.firstMembership()
 	first.Configs[0].Quorum = codec.QuorumSystem{Kind: codec.QuorumFlexible, Election: 2, Write: 3}
-	g.members[1].inbox.Requests = []Request{Initialize{&answers{}, first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Requests = []Request{Initialize{Caller: &answers{}, Membership: first}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(2 * timeout)
 	g.lost = without(g.members[4])
 	back := g.members[2]
@@ -505,7 +505,7 @@ func TestVoterThatWasNeverMetIsAsked(t *testing.T) {
 		asked = asked || (from == back.id && p.Node == third.id && p.Message.Stamp >= 1<<62)
 		return without(third)(from, p)
 	}
-	back.inbox.Requests = []Request{Initialize{&answers{}, g.firstMembership()}}
+	back.inbox.Requests = []Request{Initialize{Caller: &answers{}, Membership: g.firstMembership()}}
 	g.pass(timeout / 50)
 	back.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 10}})
 	g.until("the voter is asked", func() bool { return asked })

@@ -13,7 +13,7 @@ func TestPacketsAreKeptUntilTheMemberHearsThatTheirSenderIsTrusted(t *testing.T)
 	late := g.members[3]
 	news := late.inbox.Trusted
 	late.inbox.Trusted = nil
-	g.members[1].inbox.Requests = []Request{Initialize{&answers{}, g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
+	g.members[1].inbox.Requests = []Request{Initialize{Caller: &answers{}, Membership: g.firstMembership()}, Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 2)
 	if leader := late.Status().Leader; leader != 0 || len(news) == 0 {
 		t.Fatalf("the member follows node %d, and the news is %v: the test does not test what it is for", leader, news)

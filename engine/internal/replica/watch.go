@@ -24,6 +24,11 @@ type diskWatch struct {
 	waiting consensus.Instant
 	// unwatched is set while a flush does not wake the member, so that its duration is unknown.
 	unwatched bool
+	// checkedAt is the last round in which writes waited.
+	checkedAt consensus.Instant
+	// recheck is set if the wait seemed a stall after a time without rounds. The process may have
+	// been frozen together with the log's goroutines, so they get until then.
+	recheck timer
 	// stalled is set while a reported stall lasts, and since is when that stall began.
 	stalled bool
 	since   consensus.Instant
@@ -62,14 +67,24 @@ func (d *diskWatch) waits(now consensus.Instant) time.Duration {
 }
 
 // hasWork reports whether a stall may have begun or ended.
-func (d *diskWatch) hasWork() bool { return d.stalled || d.flushed < d.submitted }
+func (d *diskWatch) hasWork() bool { return d.stalled || d.flushed < d.submitted || d.recheck.set }
 
 func (d *diskWatch) round() {
-	now := d.r.now
-	waits := d.waits(now)
+	now, timeout := d.r.now, d.r.cfg.ElectionTimeoutMin
+	waits, unseen := d.waits(now), time.Duration(now-d.checkedAt)
+	d.checkedAt = now
+	if waits < timeout {
+		d.recheck = timer{}
+	}
 	switch {
-	case !d.stalled && waits >= d.r.cfg.ElectionTimeoutMin:
-		d.stalled = true
+	case !d.stalled && waits >= timeout:
+		if unseen > timeout/2 {
+			d.recheck.startOnce(now.Add(timeout / 2))
+		}
+		if d.recheck.pending(now) {
+			return
+		}
+		d.stalled, d.recheck = true, timer{}
 		d.since = now.Add(-waits)
 		d.r.notice(contract.DiskStalled{Waits: waits})
 	case d.stalled && waits < time.Duration(now-d.since):

@@ -3,6 +3,8 @@ package replica
 import (
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // TestFlushTimes: they outlast a role. A leader that sleeps through its flush must not take the
@@ -24,6 +26,31 @@ func TestFlushTimes(t *testing.T) {
 		alone := w.Target()
 		if w.NoteOthers(1<<20, true); (w.Target() == alone) != sleeps {
 			t.Errorf("asleep: %v; bulk writes have a target of %v alone, and %v beside others", sleeps, alone, w.Target())
+		}
+	}
+}
+
+// A process that is frozen with a write in flight must not blame its disk, unless that stays silent
+// afterwards too.
+func TestPauseIsNoDiskStall(t *testing.T) {
+	for _, pause := range []time.Duration{timeout + time.Millisecond, 50 * timeout} {
+		for _, hangs := range []bool{false, true} {
+			g, leader, follower := led(t, 3)
+			for _, m := range g.members {
+				m.cfg.DiskStallTimeout = 3 * timeout
+			}
+			follower.syncing = true
+			leader.submit(t)
+			g.pass(2 * time.Millisecond)
+			g.now = g.now.Add(pause)
+			g.pass(timeout / 10)
+			if !hangs {
+				follower.syncing, follower.flushed = false, follower.written
+			}
+			g.pass(timeout)
+			if stalls := noticesOf[contract.DiskStalled](follower); (len(stalls) > 0) != hangs {
+				t.Errorf("after a pause of %v, with a disk that hangs: %t, the follower reports %v", pause, hangs, stalls)
+			}
 		}
 	}
 }

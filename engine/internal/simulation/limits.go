@@ -117,11 +117,30 @@ func (s *run) lostLastState() bool {
 
 // canSupply reports whether a running node that can lead has a log that reaches an entry.
 func (s *run) canSupply(entry codec.LogID) bool {
-	return slices.ContainsFunc(s.nodes, func(n *node) bool {
-		if !n.up || n.lost() || n.witness || n.ghost.mem.last().Compare(entry) < 0 {
-			return false
-		}
-		return slices.ContainsFunc(n.core.MembershipsInForce(), func(m *codec.Membership) bool { return m.IsVoter(n.id) })
+	return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.canSupply(entry) })
+}
+
+func (n *node) canSupply(entry codec.LogID) bool {
+	if !n.up || n.lost() || n.witness || n.ghost.mem.last().Compare(entry) < 0 {
+		return false
+	}
+	return slices.ContainsFunc(n.core.MembershipsInForce(), func(m *codec.Membership) bool { return m.IsVoter(n.id) })
+}
+
+// onlyRejectedSupply reports whether all logs that reach a node's floor have diverged from its own,
+// and can't be elected. If they have purged the place, the node can't find that out (rule 8 of
+// package peers).
+func (s *run) onlyRejectedSupply(n *node, floor codec.LogID) bool {
+	return !slices.ContainsFunc(s.nodes, func(o *node) bool {
+		return o.canSupply(floor) && (!s.check.contradicts(n, o) || s.hasAgreeingQuorums(o))
+	})
+}
+
+// hasAgreeingQuorums reports whether a node has its quorums among those whose logs agree with its
+// own. It must have a membership.
+func (s *run) hasAgreeingQuorums(l *node) bool {
+	return hasQuorums(l.core.Membership(), func(id codec.NodeID) bool {
+		return !s.node(id).lost() && !s.check.contradicts(l, s.node(id))
 	})
 }
 
@@ -132,12 +151,7 @@ func (s *run) isSplit() bool {
 		return false
 	}
 	return !slices.ContainsFunc(s.nodes, func(l *node) bool {
-		if !l.up || l.lost() || l.witness || l.core.Membership() == nil {
-			return false
-		}
-		return hasQuorums(l.core.Membership(), func(id codec.NodeID) bool {
-			return !s.node(id).lost() && !s.check.contradicts(l, s.node(id))
-		})
+		return l.up && !l.lost() && !l.witness && l.core.Membership() != nil && s.hasAgreeingQuorums(l)
 	})
 }
 
@@ -200,7 +214,7 @@ func (s *run) waitsInVain(n *node) bool {
 	case !publishedStatus.BelowFloor:
 		return false
 	case !publishedStatus.Floor.Entry.IsZero():
-		return !s.canSupply(publishedStatus.Floor.Entry)
+		return !s.canSupply(publishedStatus.Floor.Entry) || s.onlyRejectedSupply(n, publishedStatus.Floor.Entry)
 	case len(n.core.MembershipsInForce()) == 0:
 		return s.noLeaderWithoutEmptyCopies()
 	}

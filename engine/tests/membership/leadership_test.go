@@ -163,8 +163,9 @@ func testTransferRefusals(t *testing.T) {
 	if err := c.Nodes[4].Trigger().Elect(); !errors.Is(err, engine.ErrMayNotCampaign) {
 		t.Errorf("a learner told to campaign: %v", err)
 	}
-	if err := leader.Trigger().Elect(); !errors.Is(err, engine.ErrMayNotCampaign) {
-		t.Errorf("a leader told to campaign: %v", err)
+	vote := leader.Metrics().Vote
+	if err := leader.Trigger().Elect(); err != nil || leader.Metrics().Vote != vote {
+		t.Errorf("a leader of %v told to campaign: %v, and its vote is %v", vote, err, leader.Metrics().Vote)
 	}
 	if err := c.Nodes[4].Trigger().Heartbeat(); !errors.As(err, &elsewhere) {
 		t.Errorf("a learner told to send heartbeats: %v", err)

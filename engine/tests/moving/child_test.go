@@ -266,7 +266,7 @@ func resident() int64 {
 // node yet, and each one gets more time, since the next one ends it.
 func elect(ctx context.Context, node *engine.Raft) error {
 	for wait := 50 * time.Millisecond; ; wait *= 2 {
-		_ = node.Trigger().Elect() // refused if it already leads
+		_ = node.Trigger().Elect() // refused if another node leads
 		soon, cancel := context.WithTimeout(ctx, wait)
 		_, err := node.WaitLeader(soon)
 		cancel()
