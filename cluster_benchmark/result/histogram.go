@@ -37,18 +37,9 @@ func Decode(text string) *hdrhistogram.Histogram {
 	return h
 }
 
-// decodeSparse decodes a histogram in time and memory that depend on its counts, not on its range.
-func decodeSparse(text string) (*hdrhistogram.PackedHistogram, error) {
-	h, err := hdrhistogram.DecodePacked([]byte(text))
-	if err == nil && h.TotalCount() == math.MaxInt64 { // where the sum saturates
-		return nil, errors.New("more values than can be counted")
-	}
-	return h, err
-}
-
 // checkHistograms returns an error that names the first damaged histogram of a result, or the limit
 // that it exceeds.
-func (r *Result) checkHistograms(budget *unpackBudget) error {
+func (r *Result) checkHistograms(d *decoder) error {
 	texts := map[string]string{"histogram": r.Histogram}
 	if r.Reads != nil {
 		texts["reads.histogram"] = r.Reads.Histogram
@@ -60,15 +51,14 @@ func (r *Result) checkHistograms(budget *unpackBudget) error {
 		if texts[field] == "" {
 			continue
 		}
-		header, err := budget.admit(texts[field])
-		if err != nil {
+		h, err := d.decode(texts[field])
+		switch {
+		case errors.Is(err, errUnpacked):
 			return err
-		}
-		if header.Digits > digitsMax { // each further digit takes ten times the memory, even if it is empty
-			return fmt.Errorf("%s of %s has %d digits, want at most %d", brief.Value(field), brief.Text(r.Measurement()), header.Digits, digitsMax)
-		}
-		if _, err := decodeSparse(texts[field]); err != nil {
+		case err != nil:
 			return fmt.Errorf("%s of %s is damaged: %v", brief.Value(field), brief.Text(r.Measurement()), brief.Error(err))
+		case h.digits > digitsMax: // each further digit takes ten times the memory in [Decode], even if it is empty
+			return fmt.Errorf("%s of %s has %d digits, want at most %d", brief.Value(field), brief.Text(r.Measurement()), h.digits, digitsMax)
 		}
 	}
 	return nil
@@ -95,21 +85,17 @@ func Merged(rounds []Result, of func(*Result) string) (all *hdrhistogram.Histogr
 
 // ValueAt returns the given percentile of a histogram, or 0 if it is empty. It rounds the rank up,
 // as [WriteHGRM] does: with the nearest rank, p99 of 120 values would cover only 98.3 % of them.
-func ValueAt(h *hdrhistogram.Histogram, percentile float64) int64 { return valueAt(h, percentile) }
-
-// distribution is a dense or a sparse histogram.
-type distribution interface {
-	TotalCount() int64
-	ValueAtPercentile(percentile float64) int64
-}
-
-func valueAt(h distribution, percentile float64) int64 {
+func ValueAt(h *hdrhistogram.Histogram, percentile float64) int64 {
 	n := float64(h.TotalCount())
 	if n == 0 {
 		return 0
 	}
-	rank := math.Ceil(percentile/100*n - 1e-6) // the 1e-6 absorbs floating-point error: 99 % of 100 must be 99
-	return h.ValueAtPercentile(100 * rank / n)
+	return h.ValueAtPercentile(100 * rankAt(percentile, n) / n)
+}
+
+// rankAt returns how many of n values a percentile covers.
+func rankAt(percentile, n float64) float64 {
+	return math.Ceil(percentile/100*n - 1e-6) // the 1e-6 absorbs floating-point error: 99 % of 100 must be 99
 }
 
 // Latency is in microseconds.

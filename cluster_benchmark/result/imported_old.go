@@ -41,7 +41,7 @@ type headerV0 struct {
 func toV2(text string, budget *unpackBudget) (string, error) {
 	wrapped, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || len(wrapped) < 8 {
-		return "", errors.New("its text is cut short, or is not base64")
+		return "", errNoBase64
 	}
 	unpacked, err := zlib.NewReader(bytes.NewReader(wrapped[8:]))
 	if err != nil {

@@ -59,10 +59,7 @@ func findTableRates(all []*Histogram, lines []string) {
 // setLogRate sets the rate of a distribution in a log. It counts the intervals, because a
 // program's summary covers all kinds of operations together.
 func (h *Histogram) setLogRate(suite suiteRates) {
-	var n int64
-	for _, i := range h.intervals {
-		n += i.n
-	}
+	n := h.sums.total
 	if h.program == suiteName {
 		// The suite's last interval lies after the measured time, and would lower the rate.
 		h.perS = suite.perSecond(n)

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 func TestJoinedLogsKeepTheirOwnClocks(t *testing.T) {
@@ -37,30 +35,5 @@ func TestJoinedLogsKeepTheirOwnClocks(t *testing.T) {
 	r := firstImported(t, run(base, 0, 0)+"errors: 1\nerrors: 3\n"+run(base, 10, 0)+"# fault: at 1.25 s for 1 s: kill\nerrors: 4\n")
 	if len(r.Events) != 1 || r.Events[0].At != 11 || r.Errors != 7 {
 		t.Errorf("%+v and %d errors, want a fault at 11 s, and the 7 errors of both runs", r.Events, r.Errors)
-	}
-}
-
-// TestIntervalHasTheLibrarysBuckets checks our own calculation of a bucket's highest value.
-func TestIntervalHasTheLibrarysBuckets(t *testing.T) {
-	for digits := 1; digits <= 4; digits++ {
-		for _, lowest := range []int64{1, 3, 1000} {
-			dense := hdrhistogram.New(lowest, 1<<30, digits)
-			for v := int64(0); v < 1<<30; v += 1 + v/7 {
-				_ = dense.RecordValue(v) // it is in range
-			}
-			var want []count
-			for _, bar := range dense.Distribution() {
-				if bar.Count > 0 {
-					want = append(want, count{float64(bar.To), bar.Count})
-				}
-			}
-			sparse, err := decodeSparse(Encode(dense))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := newInterval(sparse, 0, 1).counts; fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Errorf("%d digits from %d: %v, want %v", digits, lowest, got, want)
-			}
-		}
 	}
 }

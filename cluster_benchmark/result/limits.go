@@ -1,12 +1,7 @@
 package result
 
 import (
-	"bytes"
-	"compress/zlib"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
-	"io"
 
 	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
@@ -27,9 +22,16 @@ const (
 	faultsMax     = 10_000
 	faultMarksMax = 100_000
 	// The histograms of a file may unpack to unpackedFree bytes, and unpackedPerByte more for each
-	// byte of the file. Real ones unpack to about twice their text.
+	// byte of the file, up to unpackedMax. Real ones unpack to about twice their text.
 	unpackedFree    = 16 << 20
 	unpackedPerByte = 16
+	unpackedMax     = 1 << 30
+	// logBytesMax has room for a day of histograms with 3 KB each second. The other text of a log
+	// takes far longer to read, so it is held to fileBytesMax.
+	logBytesMax = 256 << 20
+	// valuesMax bounds the different values of a log, summed over its tags. A tag with three digits
+	// has fewer than 40,000 between a nanosecond and a day.
+	valuesMax = 4_000_000
 )
 
 // countItems returns the number of items in all lists of a JSON text, and the most items of one
@@ -93,17 +95,15 @@ func (r *Result) checkCounts() error {
 }
 
 // unpackBudget has the bytes to which the further histograms of a file may unpack.
-type unpackBudget struct {
-	left     int64
-	inflater io.ReadCloser // reused, since a new one costs more than a small histogram
-}
+type unpackBudget struct{ left int64 }
 
 func newUnpackBudget(fileBytes int64) *unpackBudget {
-	return &unpackBudget{left: unpackedFree + unpackedPerByte*fileBytes}
+	return &unpackBudget{left: unpackedFree + min(unpackedPerByte*fileBytes, unpackedMax)}
 }
 
 var errUnpacked = errors.New("the histograms unpack to more than " + setting.Count(unpackedFree>>20) + " MiB plus " +
-	setting.Count(unpackedPerByte) + " times the file's size, want fewer intervals or digits, or the file uncompressed")
+	setting.Count(unpackedPerByte) + " times the file's size (at most " + setting.Count(unpackedMax>>30) + " GiB), " +
+	"want fewer intervals or digits, or the file uncompressed")
 
 // spend returns [errUnpacked] once the budget is used up.
 func (b *unpackBudget) spend(size int) error {
@@ -111,30 +111,4 @@ func (b *unpackBudget) spend(size int) error {
 		return errUnpacked
 	}
 	return nil
-}
-
-// admit spends the size that the header of a histogram in the encoding V2 states, before anything
-// unpacks its counts. It returns the header, which is zero if it is damaged: the decoder says how.
-func (b *unpackBudget) admit(text string) (header headerV1, err error) {
-	const setUpBytes = 128 // stands for the work that even an empty histogram takes
-	wrapped, err := base64.StdEncoding.DecodeString(text)
-	if err == nil && len(wrapped) >= 8 && b.inflate(bytes.NewReader(wrapped[8:])) == nil {
-		_ = binary.Read(b.inflater, binary.BigEndian, &header) // a failure leaves it zero
-	}
-	if header.Cookie&^cookieWordBits != cookieV2&^cookieWordBits {
-		header = headerV1{}
-	}
-	if err := b.spend(setUpBytes); err != nil {
-		return header, err
-	}
-	return header, b.spend(max(0, int(header.PayloadBytes)))
-}
-
-// inflate points the inflater to compressed data.
-func (b *unpackBudget) inflate(r io.Reader) (err error) {
-	if b.inflater == nil {
-		b.inflater, err = zlib.NewReader(r)
-		return err
-	}
-	return b.inflater.(zlib.Resetter).Reset(r, nil)
 }

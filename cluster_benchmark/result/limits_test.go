@@ -1,8 +1,10 @@
 package result
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -31,12 +33,17 @@ func taggedLog(tags int) (log string) {
 func TestHistogramFilesBeyondALimit(t *testing.T) {
 	const fault = "# fault: at 1 s for 1 s: kill\n"
 	empty := "0,1,0," + wideHistogram(t, 5, 1<<20, make([]byte, 1<<20)) + "\n"
+	const half = valuesMax/2 + 1
+	full := "0,1,0," + wideHistogram(t, 5, half, bytes.Repeat(varints(1), half)) + "\n"
 	for want, text := range map[string]string{
 		"unpack to more than 16 MiB plus 16 times": strings.Repeat(empty, 20),
 		"more than 4,000,000 lines":                plainLog + strings.Repeat("\n", linesMax),
 		"more than 10,000 faults":                  plainLog + strings.Repeat(fault, faultsMax+1),
 		"at most 100,000 in all":                   taggedLog(histogramsMax) + strings.Repeat(fault, 1001),
 		"more than 5,000,000 items":                `{"statusCodeDistribution":{},"details":[0` + strings.Repeat(",0", itemsMax+1) + "]}",
+		"more than 64 MiB of text besides":         plainLog + strings.Repeat("#", fileBytesMax),
+		"more than 4,000,000 different latencies":  "Tag=a," + full + "Tag=b," + full,
+		"f:3: more latencies than can be counted":  strings.Repeat("0,1,0,"+wideHistogram(t, 3, 9, varints(1<<62-1))+"\n", 3),
 		"want times in seconds":                    strings.Replace(plainLog, "1.250", strings.Repeat("9", 400), 1),
 	} {
 		if _, err := histogramsIn(t, text); err == nil || !strings.Contains(err.Error(), want) {
@@ -79,6 +86,37 @@ func TestEmptyBucketsTakeNoMemory(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	if used := after.TotalAlloc - before.TotalAlloc; err != nil || used > 24<<20 {
 		t.Errorf("%d bytes for ten values (%v), want less than the buckets of one histogram", used, err)
+	}
+}
+
+// TestLongLog: a log may be larger than a file of results, and its intervals don't keep their
+// buckets.
+func TestLongLog(t *testing.T) {
+	counts, random := make([]byte, 30_000), rand.New(rand.NewPCG(1, 1))
+	var n uint64
+	for i := range counts {
+		count := random.Uint64N(64)
+		counts[i], n = byte(2*count), n+count
+	}
+	histogram := wideHistogram(t, 3, int32(len(counts)), counts)
+	var log strings.Builder
+	seconds := 0
+	for ; log.Len() <= fileBytesMax; seconds++ {
+		fmt.Fprintf(&log, "%d,1,0,%s\n", seconds, histogram)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	all, err := histogramsIn(t, log.String())
+	runtime.ReadMemStats(&after)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := all[0].Result(Unit(time.Nanosecond))
+	if want := n * uint64(seconds); err != nil || r.Ops != want || len(r.Series) != seconds {
+		t.Errorf("%d latencies in %d intervals, %v, want %d in %d", r.Ops, len(r.Series), err, want, seconds)
+	}
+	if used := after.TotalAlloc - before.TotalAlloc; used > 14*fileBytesMax {
+		t.Errorf("%d bytes allocated, want less than the buckets of all intervals", used)
 	}
 }
 
