@@ -63,6 +63,9 @@ func TestBackupCutShort(t *testing.T) {
 	if stated := whole.Result().ContentLength; whole.Code != http.StatusOK || stated != int64(whole.Body.Len()) {
 		t.Fatalf("a whole backup has status %d and %d bytes, and states %d", whole.Code, whole.Body.Len(), stated)
 	}
+	if whole.Header().Get("Connection") != "" {
+		t.Error("a whole backup closes its connection, so a host's would need a handshake for each group")
+	}
 	// Each of these defeats two of the three signs of a missing end.
 	for _, m := range []middleware{{recovers: true}, {dropsLength: true}, {recovers: true, dropsLength: true, passesDeadlines: true}} {
 		for _, http2 := range []bool{false, true} {
