@@ -17,9 +17,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/admin"
@@ -40,7 +42,7 @@ the backup comes from one that agrees with the leader, and the command fails aft
 All data is verified. DIRECTORY gets its name only when it is complete and durable; an interrupted backup leaves at most a directory that ends in
 .partial and can be deleted. If only the renaming fails, the error says where the complete backup is.
 
-With --group all, DIRECTORY gets an export of each group, in group-1, group-2 and so on. They are taken one after another, so they are not of
+With --group all, DIRECTORY gets an export of each group, in group-1, group-2 and so on. Up to four are taken at a time, so they are not of
 one instant. The groups are then listed again, and new ones are saved too, since a saved catalog may name them. If one group can't be saved, no
 backup is made.
 
@@ -196,7 +198,7 @@ func (c *cluster) save(ctx context.Context, stderr io.Writer, dir string) ([]*sa
 			older = in.all()
 		}
 	}
-	one, err := c.saveGroup(ctx, stderr, dir, older)
+	one, err := c.saveGroup(ctx, displayOn(stderr), dir, older)
 	if err != nil {
 		return nil, err
 	}
@@ -269,21 +271,50 @@ func (c *cluster) saveRest(ctx context.Context, stderr io.Writer, in *inventory,
 		return fmt.Errorf("no backup was made: the groups %d have data, but are open on no host; "+
 			`open them, delete them with "millrace delete-group", or save the others with --group ID`, stopped)
 	}
-	for _, group := range slices.DeleteFunc(in.where(groupPresence.running), isDone) {
-		c.group = group
-		one, err := c.saveGroup(ctx, stderr, groupDir(dir, group), nil)
-		if kept := (*keptError)(nil); errors.As(err, &kept) {
-			err = kept.cause // the export is deleted with the incomplete backup around it
-		}
-		if err != nil {
-			return fmt.Errorf("group %d: %w%s", group, err, in.groups[group].advice())
-		}
-		done[group] = one
+	if err := c.saveGroups(ctx, stderr, in, slices.DeleteFunc(in.where(groupPresence.running), isDone), dir, done); err != nil {
+		return err
 	}
 	if len(done) == 0 {
 		return errors.New("no backup was made: all groups were deleted; " + bringBack)
 	}
 	return nil
+}
+
+// savesMax is how many groups are saved at a time. A small group mostly waits for round trips and
+// syncs, which then overlap. It is as many as a host writes snapshots of at a time.
+const savesMax = 4
+
+// saveGroups saves groups of an inventory, and adds them to done. The first failure ends all.
+func (c *cluster) saveGroups(
+	ctx context.Context, stderr io.Writer, in *inventory, groups []engine.GroupID, dir string, done map[engine.GroupID]*saved,
+) error {
+	progress := &groupsProgress{total: len(groups)}
+	end := startProgress(stderr, "saving the groups", progress.String)
+	defer end()
+	var mu sync.Mutex // guards done, since the groups finish in any order
+	saves, ctx := errgroup.WithContext(ctx)
+	saves.SetLimit(savesMax)
+	for _, group := range groups {
+		// Goroutine: saves one group; awaited below.
+		saves.Go(func() error {
+			if ctx.Err() != nil {
+				return errors.New("no backup was made: interrupted")
+			}
+			one, err := c.inGroup(group).saveGroup(ctx, progress.displayFor(group), groupDir(dir, group), nil)
+			if kept := (*keptError)(nil); errors.As(err, &kept) {
+				err = kept.cause // the export is deleted with the incomplete backup around it
+			}
+			if err != nil {
+				return fmt.Errorf("group %d: %w%s", group, err, in.groups[group].advice())
+			}
+			progress.finishGroup()
+			mu.Lock()
+			defer mu.Unlock()
+			done[group] = one
+			return nil
+		})
+	}
+	return saves.Wait()
 }
 
 // warnOfGaps says which groups a backup lacks, or may lack, although it succeeds.
@@ -300,14 +331,14 @@ func warnOfGaps(stderr io.Writer, in *inventory, done map[engine.GroupID]*saved)
 
 // saveGroup saves the state of one group, from the first node that can send it. older is for
 // [writeOlder].
-func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string, older []engine.GroupID) (*saved, error) {
-	sources, err := c.sources(ctx, stderr)
+func (c *cluster) saveGroup(ctx context.Context, show display, dir string, older []engine.GroupID) (*saved, error) {
+	sources, err := c.sources(ctx, show)
 	if err != nil {
 		return nil, err
 	}
 	failed, last := []error{errors.New("no backup was made")}, ""
 	for _, from := range sources {
-		done, err := c.saveFrom(ctx, stderr, from, dir, older)
+		done, err := c.saveFrom(ctx, show, from, dir, older)
 		if err == nil {
 			for _, v := range sources {
 				done.Diverged = cmp.Or(done.Diverged, v.status.Diverged)
@@ -332,9 +363,9 @@ func (c *cluster) saveGroup(ctx context.Context, stderr io.Writer, dir string, o
 
 // sources waits until the cluster has a leader, and returns the nodes from which a backup can come.
 // A follower is enough: it asks the leader itself, which this program may not reach.
-func (c *cluster) sources(ctx context.Context, stderr io.Writer) ([]view, error) {
+func (c *cluster) sources(ctx context.Context, show display) ([]view, error) {
 	var why reason
-	end := startProgress(stderr, "looking for a node that is ready", why.String)
+	end := show("looking for a node that is ready", why.String)
 	defer end()
 	for began := time.Now(); ; {
 		s, err := c.surveyGroup(ctx)
@@ -381,11 +412,11 @@ func (s *survey) sources() (nodes []view) {
 }
 
 // saveFrom writes the export of a node, and verifies it.
-func (c *cluster) saveFrom(ctx context.Context, stderr io.Writer, from view, dir string, older []engine.GroupID) (*saved, error) {
+func (c *cluster) saveFrom(ctx context.Context, show display, from view, dir string, older []engine.GroupID) (*saved, error) {
 	done := &saved{Directory: dir, Node: from.status.Node}
 	return done, writeAtomically(dir, func(partial string) error {
 		moved := newMotion()
-		end := startProgress(stderr, fmt.Sprintf("saving the state of node %d", from.status.Node), moved.String)
+		end := show(fmt.Sprintf("saving the state of node %d", from.status.Node), moved.String)
 		defer end()
 		if err := writeOlder(partial, older); err != nil {
 			return err

@@ -3,12 +3,14 @@ package main
 import (
 	"archive/tar"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -163,6 +165,40 @@ func TestInterruptedBackup(t *testing.T) {
 		if left, err := os.ReadDir(dir); err != nil || len(left) > 0 || !strings.Contains(says, "no backup was made") {
 			t.Errorf("%s: it leaves %v, %v, and says %q", name, left, err, says)
 		}
+	}
+}
+
+// TestGroupsAreSavedTogether: the host answers no request for a backup until it has four, and then
+// refuses one. That ends the others, and leaves nothing.
+func TestGroupsAreSavedTogether(t *testing.T) {
+	t.Parallel()
+	const status = `{"cluster": "a", "group": %s, "node": 1, "role": "leader", "term": 2, "leader": 1, "members": [{"id": 1, "role": "voter"}]}`
+	groups := []string{"1", "2", "3", "4", "5", "6"}
+	var requests atomic.Int32
+	host := fake(t, "", func(w http.ResponseWriter, r *http.Request) {
+		switch path, named := strings.TrimPrefix(r.URL.Path, admin.Path), r.URL.Query().Get("group"); {
+		case path == "groups":
+			fmt.Fprintf(w, `{"open": [%s]}`, strings.Join(groups, ","))
+		case path == "status":
+			for _, group := range groups {
+				if named == "" || named == group {
+					fmt.Fprintf(w, status+"\n", group)
+				}
+			}
+		case requests.Add(1) == 4:
+			http.Error(w, "the fourth fails", http.StatusNotFound)
+		default:
+			select {
+			case <-r.Context().Done():
+			case <-time.After(time.Minute):
+				http.Error(w, "no other request came", http.StatusNotFound)
+			}
+		}
+	})
+	dir := t.TempDir()
+	_, says := millrace(t, exitFailed, "backup", filepath.Join(dir, "b"), "--group", "all", "--at", host)
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 || !strings.Contains(says, "the fourth fails") || requests.Load() != 4 {
+		t.Errorf("after %d requests it leaves %v, %v, and says %q", requests.Load(), left, err, says)
 	}
 }
 

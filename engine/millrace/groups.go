@@ -29,7 +29,7 @@ func (g groupOrAll) Set(text string) error {
 // acceptsAll lets a command take --group all. addFlags must have been called.
 func (c *cluster) acceptsAll(cmd *cobra.Command) {
 	f := cmd.Flags().Lookup("group")
-	f.Value, f.Usage = groupOrAll{f.Value, &c.allGroups}, "`ID` of the group, if the program has several, or all to process each group in turn"
+	f.Value, f.Usage = groupOrAll{f.Value, &c.allGroups}, "`ID` of the group, if the program has several, or all for every group"
 }
 
 // eachGroup runs an action in the named group. With --group all, it runs the action in each group

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,8 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/progress"
 	"golang.org/x/term"
+
+	"github.com/millrace/millrace/engine"
 )
 
 // showProgress is [startProgress] for progress that is measured in bytes.
@@ -36,11 +40,7 @@ func startProgress(w io.Writer, what string, far func() string) (end func()) {
 		for shown := false; ; shown = true {
 			select {
 			case <-timer.C:
-				text := what
-				if far := far(); far != "" {
-					text += ": " + far
-				}
-				fmt.Fprintf(w, "%s%s (%v)%s", before, oneLine(text), time.Since(began).Round(time.Second), after)
+				fmt.Fprintf(w, "%s%s (%v)%s", before, oneLine(withProgress(what, far())), time.Since(began).Round(time.Second), after)
 				timer.Reset(pause)
 			case <-over:
 				if shown {
@@ -54,6 +54,66 @@ func startProgress(w io.Writer, what string, far func() string) (end func()) {
 		close(over)
 		display.Wait()
 	})
+}
+
+func withProgress(what, far string) string {
+	if far == "" {
+		return what
+	}
+	return what + ": " + far
+}
+
+// display shows an activity until end is called, as [startProgress] does.
+type display func(what string, far func() string) (end func())
+
+func displayOn(w io.Writer) display {
+	return func(what string, far func() string) func() { return startProgress(w, what, far) }
+}
+
+// groupsProgress combines the progress of groups that are processed at the same time, whose own
+// lines would overwrite each other.
+type groupsProgress struct {
+	total int
+
+	mu       sync.Mutex // each group and the display have a goroutine of their own
+	finished int
+	active   map[engine.GroupID]func() string
+}
+
+// displayFor returns the display for the activities of a group, which has one at a time.
+func (p *groupsProgress) displayFor(group engine.GroupID) display {
+	return func(what string, far func() string) func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.active == nil {
+			p.active = map[engine.GroupID]func() string{}
+		}
+		p.active[group] = func() string { return withProgress(what, far()) }
+		return func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			delete(p.active, group)
+		}
+	}
+}
+
+func (p *groupsProgress) finishGroup() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.finished++
+}
+
+// String returns the count, and the activity of the lowest group. Groups begin in ascending order,
+// so that one has taken the longest.
+func (p *groupsProgress) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	text := fmt.Sprintf("%d of %d done", p.finished, p.total)
+	if len(p.active) > 0 {
+		group := slices.Min(slices.Collect(maps.Keys(p.active)))
+		text += fmt.Sprintf("; group %d: %s", group, p.active[group]())
+	}
+	return text
 }
 
 // fileOf returns the file behind an output, if there is one.

@@ -26,3 +26,17 @@ func TestProgressIsShownAfterASecond(t *testing.T) {
 		})
 	}
 }
+
+func TestProgressOfGroupsNamesTheSlowest(t *testing.T) {
+	p := &groupsProgress{total: 9}
+	end := p.displayFor(3)("saving", func() string { return "1MB" })
+	p.displayFor(5)("waiting", func() string { return "" })
+	if got, want := p.String(), "0 of 9 done; group 3: saving: 1MB"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	end()
+	p.finishGroup()
+	if got, want := p.String(), "1 of 9 done; group 5: waiting"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

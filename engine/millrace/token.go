@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -25,6 +26,13 @@ type bearer struct {
 	mu         sync.Mutex        // nodes are asked concurrently
 	wanted     string            // the challenge of this cluster's nodes; "" until one has answered
 	challenges map[string]string // by address, from its last answer
+}
+
+// clone returns a bearer that begins with the knowledge of this one.
+func (b *bearer) clone() bearer {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bearer{file: b.file, token: b.token, named: b.named, wanted: b.wanted, challenges: maps.Clone(b.challenges)}
 }
 
 // load reads the token, if there is one.
