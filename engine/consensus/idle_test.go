@@ -106,3 +106,28 @@ func TestPauseIsNoDiskStall(t *testing.T) {
 	l.wait(2 * stall)
 	want(t, "leads after the pause", l.c.Leads(), true)
 }
+
+// The answers that have waited all count before a leader checks its quorum, of which one is too few.
+func TestLateAnswersComeBeforeTheTimers(t *testing.T) {
+	c, err := New(testConfig(1), logOf(codec.Vote{}, testMembership(one, 5)), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := &testCore{t: t, c: c, node: 1}
+	l.lead(2, 3)
+	l.flush()
+	for l.now.Add(c.cfg.HeartbeatInterval) < c.lead.quorumDue {
+		l.wait(c.cfg.HeartbeatInterval)
+	}
+	reply := codec.Message{
+		Kind: codec.MessageHeartbeatReply, Status: codec.StatusOK, Group: c.cfg.Group, Vote: c.vote, Log: l.last(),
+		Stream: c.lead.base, Stamp: int64(l.now),
+	}
+	l.now = c.lead.quorumDue
+	var out Output
+	for _, peer := range []codec.NodeID{2, 3} {
+		c.Step(l.now, &Input{Kind: InputMessage, Peer: peer, Message: reply, Late: true}, &out)
+	}
+	l.wait(0)
+	want(t, "leads", c.Leads(), true)
+}

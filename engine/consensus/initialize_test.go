@@ -188,3 +188,19 @@ func TestSecondLeaderOfATermWithoutMembership(t *testing.T) {
 	l.flush()
 	want(t, "goes back", l.only(l.heartbeat(won(2, 1), codec.LogID{}, 0).Now).Status, codec.StatusRefused)
 }
+
+// A new cluster has no leader to wait for, unless elections are switched off.
+func TestFirstCampaignNeedsNoTimeout(t *testing.T) {
+	for _, off := range []bool{false, true} {
+		c, err := New(testConfig(1), codec.LogState{}, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l := &testCore{t: t, c: c, node: 1}
+		turn := c.cfg.HeartbeatInterval
+		l.step(Input{Kind: InputInitialize, Membership: testMembership(one, 3), Timeout: turn})
+		l.step(Input{Kind: InputSwitch, Switches: Switches{NoElections: off}})
+		want(t, "questions before its turn", len(l.wait(turn).Now), 0)
+		want(t, "asks in its turn", len(l.wait(1).Now) == 2, !off)
+	}
+}

@@ -4,6 +4,7 @@ package consensus
 func (c *Core) setSwitches(in *Input) {
 	electionsResume := c.switches.NoElections && !in.Switches.NoElections
 	c.switches = in.Switches
+	c.early.wanted = c.early.wanted && !in.Switches.NoElections
 	if electionsResume && c.role != Leader {
 		c.election.reset(c)
 	}

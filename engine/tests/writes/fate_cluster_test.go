@@ -129,7 +129,7 @@ func testRefusedCallsLeaveNoTrace(t *testing.T) {
 	add("BehindError", behind(func(ctx context.Context) error { return change(ctx, leader, engine.Promote(9))() }))
 	add("BehindError", behind(func(ctx context.Context) error { return leader.WaitCaughtUp(ctx, 9) }))
 	add("ErrTransferTarget", func() error { return leader.TransferLeadership(ctx, leader.NodeID()) })
-	add("ErrMayNotCampaign", func() error { return leader.Trigger().Elect() })
+	add("ErrMayNotCampaign", func() error { return follower.Trigger().Elect() })
 	add("ErrLeaseReads", func() error { return follower.ForgetLeader() })
 	add("ErrNotSnapshotter", func() error { return testbed.Err(leader.Trigger().Snapshot(ctx)) })
 	add("ErrNotSnapshotter", func() error { return testbed.Err(leader.Restore(ctx, bytes.NewReader(x))) })
