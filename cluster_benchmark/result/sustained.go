@@ -80,38 +80,39 @@ func (r *Result) inFull() bool {
 // SpoiledBy reports whether a result missed the goal on a disturbed machine, which proves nothing:
 // a disturbance can make any target slow, but none fast. A failed safety check always counts.
 func (g Goal) SpoiledBy(r *Result) bool {
-	outcome, _ := g.judge(r)
+	outcome, _, _ := g.judge(r)
 	return outcome != Met && r.Disturbed != "" && (r.Safety == nil || r.Safety.OK)
 }
 
-// judge returns the outcome of one result and, unless the goal was met, the reason.
-func (g Goal) judge(r *Result) (Outcome, string) {
+// judge returns the outcome of one result and, unless the goal was met, the reason. slow reports
+// that this is the latency alone.
+func (g Goal) judge(r *Result) (outcome Outcome, why string, slow bool) {
 	us := g.latency(r)
 	switch {
 	case r.Generator == nil:
-		return Unknown, "the measurement failed"
+		return Unknown, "the measurement failed", false
 	case r.Interrupted:
-		return Unknown, "the measurement was interrupted"
+		return Unknown, "the measurement was interrupted", false
 	case r.Safety != nil && !r.Safety.OK:
-		return Missed, "the safety check did not pass"
+		return Missed, "the safety check did not pass", false
 	case r.Generator.Behind:
-		return Unknown, "the load generator fell behind"
+		return Unknown, "the load generator fell behind", false
 	case !r.inFull():
-		return Missed, fmt.Sprintf("%.1f %% of the writes were answered", 100*r.answered())
+		return Missed, fmt.Sprintf("%.1f %% of the writes were answered", 100*r.answered()), false
 	case r.Errors > 0: // the latencies cover answered writes only
-		return Missed, setting.Plural(r.Errors, "write") + " failed"
+		return Missed, setting.Plural(r.Errors, "write") + " failed", false
 	case r.Invalid != "":
-		return Unknown, r.Invalid
+		return Unknown, r.Invalid, false
 	case g.Bound == 0:
-		return Met, ""
+		return Met, "", false
 	case us == 0:
-		return Unknown, "the result has no " + g.Name()
+		return Unknown, "the result has no " + g.Name(), false
 	case us < g.Bound:
-		return Met, ""
+		return Met, "", false
 	case g.Percentile >= 99 && r.Generator.Late99 >= g.Bound: // even an instant answer would have missed it
-		return Unknown, "the load generator was " + Millis(r.Generator.Late99) + " late"
+		return Unknown, "the load generator was " + Millis(r.Generator.Late99) + " late", false
 	}
-	return Missed, g.TooSlow(us)
+	return Missed, g.TooSlow(us), true
 }
 
 // TooSlow says that a latency, in microseconds, missed the goal.
@@ -156,8 +157,7 @@ func newTrial(rounds []*Result, goal Goal) Trial {
 	var reasons [len(t.Counts)]string
 	var slow [len(t.Counts)]bool
 	for _, r := range rounds {
-		outcome, why := goal.judge(r)
-		tooSlow := why == goal.TooSlow(goal.latency(r))
+		outcome, why, tooSlow := goal.judge(r)
 		if goal.SpoiledBy(r) {
 			t.Disturbed++
 			outcome, why = Unknown, why+ButDisturbed
