@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/engine"
 )
 
 // alwaysFree lists, by type, the fields that must be zero or empty on an idle node and on a closed
@@ -115,6 +117,7 @@ func (c *cluster) checkAllFree(when string) {
 		return
 	}
 	for began := time.Now(); ; c.pause(time.Millisecond + time.Since(began)/2) {
+		c.stepLeaders()
 		synctest.Wait()
 		leaks := c.findLeaks()
 		if len(leaks) == 0 {
@@ -126,6 +129,19 @@ func (c *cluster) checkAllFree(when string) {
 		}
 	}
 	c.audited = slices.DeleteFunc(c.audited, func(m *member) bool { return m.isClosed.Load() })
+}
+
+// stepLeaders has the leaders read their mail. At rest they leave the answers to one heartbeat there
+// until they send the next, so with several groups some mailbox is nearly always in use.
+func (c *cluster) stepLeaders() {
+	for _, m := range c.audited {
+		if leader, _ := m.Leader(); leader.ID != m.NodeID() || m.isClosed.Load() {
+			continue
+		}
+		if err := m.Inspect(c.t.Context(), func(*engine.View) {}); err != nil {
+			c.failf("inspect node %d: %v", m.NodeID(), err)
+		}
+	}
 }
 
 func (c *cluster) findLeaks() []string {
