@@ -110,8 +110,11 @@ func (k *checker) mayLead(n *node, have *seen) bool {
 
 func (k *checker) leading(n *node, have *seen) {
 	st, l, m := &n.status, &have.lead, &n.in.Message
-	if n.now > have.deadline && time.Duration(n.now-have.deadline) > n.s.shape.heartbeat {
+	// A late answer counts as of the previous step. The timers are due in the step after the last one.
+	timersRan := !n.in.Late
+	if timersRan && n.now > have.deadline && time.Duration(n.now-have.deadline) > n.s.shape.heartbeat {
 		l.grace = max(l.grace, n.now.Add(2*n.s.shape.heartbeat))
+		n.waitingSince = min(n.now, n.waitingSince+(n.now-have.deadline)) // a pause is not the disk's fault
 	}
 	isAnswer := m.Kind == codec.MessageAppendReply || m.Kind == codec.MessageHeartbeatReply
 	if n.in.Kind == consensus.InputMessage && isAnswer && m.Vote == st.Vote && m.Stamp == 0 {
@@ -127,14 +130,12 @@ func (k *checker) leading(n *node, have *seen) {
 		n.streams[m.Stream] && k.s.node(n.in.Peer).ghost.disk.holds(m.Log) { // otherwise it is an answer to an earlier life
 		k.s.violate("node %d keeps leading as %v, although node %d has %v, which it lacks", n.id, st.Vote, n.in.Peer, m.Log)
 	}
-	k.quorum(n, have)
+	if timersRan {
+		k.quorum(n, have)
+		k.stall(n)
+	}
 	k.reads(n, have)
 	k.checkTransfer(n, have)
-	stall := k.s.shape.diskStall
-	if stall > 0 && n.flushedSeq < n.writtenSeq && n.now >= n.waitingSince.Add(stall) {
-		k.s.violate("node %d leads although its disk has done nothing for %v, bound %v: write %d of %d, input %d", n.id,
-			time.Duration(n.now-n.waitingSince), stall, n.flushedSeq, n.writtenSeq, n.in.Kind)
-	}
 	if n.in.Kind == consensus.InputMessage && m.Kind == codec.MessageAppendReply || n.in.Kind == consensus.InputFlushed {
 		k.counts(n, have)
 	}
@@ -142,6 +143,15 @@ func (k *checker) leading(n *node, have *seen) {
 		return
 	}
 	k.s.violate("node %d leads, though it is no voter of the committed membership %v", n.id, describe(have.member))
+}
+
+// stall checks that a leader steps down if its disk makes no progress.
+func (k *checker) stall(n *node) {
+	bound := k.s.shape.diskStall
+	if bound > 0 && n.flushedSeq < n.writtenSeq && n.now >= n.waitingSince.Add(bound) {
+		k.s.violate("node %d leads although its disk has done nothing for %v, bound %v: write %d of %d, input %d", n.id,
+			time.Duration(n.now-n.waitingSince), bound, n.flushedSeq, n.writtenSeq, n.in.Kind)
+	}
 }
 
 // quorum checks that a leader steps down if no write quorum has answered for the length of a lease.
