@@ -48,7 +48,8 @@ type link struct {
 type connection struct {
 	number  uint64 // number of the connection; messages of older ones are dropped
 	arrives int64  // arrival time of its newest message
-	broken  bool   // the sender does not know yet
+	newest  *envelope
+	broken  bool // the sender does not know yet
 	// refused has the groups whose packets are dropped since their part of the sender's queue was
 	// full, until they are told.
 	refused map[codec.GroupID]bool
@@ -106,6 +107,9 @@ type envelope struct {
 	bytes       []byte
 	bad         bool // damaged, so it must not be accepted
 	kind        codec.MessageKind
+	// before is the previous message of the connection, until that has arrived.
+	before  *envelope
+	arrived bool
 }
 
 func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
@@ -150,7 +154,7 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	}
 	if lane != codec.LaneControl {
 		at = max(at, c.arrives)
-		c.arrives = at
+		c.arrives, c.newest, e.before = at, e, c.newest
 	} else if e.kind == codec.MessageTransfer {
 		at += int64(f.campaignDelay())
 	}
@@ -186,6 +190,14 @@ func flagsOf(m *codec.Message) string {
 func (w *network) arrive(e *envelope) {
 	l := w.link(e.from, e.to)
 	c := &l.lanes[e.lane]
+	if e.arrived {
+		return
+	}
+	if e.before != nil && l.clogged <= w.s.now {
+		w.arrive(e.before) // a clog may have put it off until after this one
+		e.before = nil
+	}
+	e.arrived = true
 	if e.lane != codec.LaneControl && (c.number != e.number || c.broken) {
 		return
 	}
@@ -195,6 +207,7 @@ func (w *network) arrive(e *envelope) {
 		return
 	}
 	if l.clogged > w.s.now {
+		e.arrived = false
 		w.s.at(l.clogged, func() { w.arrive(e) })
 		return
 	}

@@ -159,9 +159,13 @@ func (s *run) overload() {
 	s.finally()
 }
 
-// writesWithout reports whether a leader can commit without a peer.
+// writesWithout reports whether a leader can commit without a peer. A restored node that waits for
+// the report of a lost voter is no help.
 func (s *run) writesWithout(l, peer *node) bool {
-	return writes(s.check.seen[l.id].member, func(id codec.NodeID) bool { return id != peer.id && s.member(s.node(id)) })
+	return writes(s.check.seen[l.id].member, func(id codec.NodeID) bool {
+		n := s.node(id)
+		return n != peer && s.member(n) && (!n.up || len(n.member.Unreported()) == 0)
+	})
 }
 
 // entrance returns the node at which clients write: the leader, or a follower.
