@@ -98,3 +98,23 @@ func TestWindowResumesItsRateOnALongerPath(t *testing.T) {
 			p.Size(), path)
 	}
 }
+
+// TestFastRefusalAfterAProbeProvesNothing: the probe has drained the link, so that may still be the
+// bottleneck. A window that started anew would fill it with refusals.
+func TestFastRefusalAfterAProbeProvesNothing(t *testing.T) {
+	t.Parallel()
+	const commit = 10 * time.Millisecond
+	w := New(Forwarding)
+	w.Update(0, 0, 0, true)
+	w.probe.active = true
+	w.Append(Frame{Last: 1, Entries: 1, Bytes: 1000})
+	w.Update(w.now.Add(commit), 1, 1, true)
+	w.Append(Frame{Last: 2, Entries: 1, Bytes: 1000})
+	if w.NoteRefusal(commit / 2); w.Next() != 2 {
+		t.Fatal("the window has started anew right after its probe")
+	}
+	w.Update(w.now.Add(QueueTime), 1, 1, true)
+	if w.NoteRefusal(commit / 2); w.Next() != 0 {
+		t.Error("the window has stayed after a fast refusal on a full link")
+	}
+}
