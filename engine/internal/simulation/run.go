@@ -283,7 +283,8 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 			s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, x.ToldBy, x.Last, x.Known)
 		}
 	case contract.DiskWentBack:
-		if !s.node(x.Node).rolledBack {
+		// A group that a restored host opens later recovers too, and confirms that to a peer.
+		if o := s.node(x.Node); !o.rolledBack && (!o.restored || !o.informed) {
 			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Node, x.Last, x.Known)
 		}
 	case contract.StatesDiverged:
