@@ -178,7 +178,8 @@ func TestMove(t *testing.T) {
 
 	move(t, append(hosts, spare), 3, 4)
 	for said := ""; said != "key3 is in shard 2, which this host does not have"; {
-		if said = hosts[2].ask("key3"); strings.Contains(said, "=") { // until it has heard that it was removed, it says something else
+		// Until it has heard that it was removed, a read fails, or the leader still confirms it.
+		if said = hosts[2].ask("key3"); strings.Contains(said, "=") && said != "key3=3" {
 			t.Fatalf("the old host says %q", said)
 		}
 	}
