@@ -141,6 +141,8 @@ type store struct {
 	host   *engine.Host
 	nodes  []engine.Node      // all hosts
 	shards sync.Map           // *shard by engine.GroupID; a new one when this host has left a group
+	web    int                // host N serves HTTP on port web+N
+	moving sync.Mutex         // orders the opening and deleting of shards that can move
 	before engine.HostMetrics // when somebody typed busy
 }
 
@@ -243,7 +245,7 @@ const stopGrace = 2 * time.Second
 
 // run runs a host until the input or ctx ends.
 func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io.Reader, out io.Writer) error {
-	s := &store{}
+	s := &store{web: web}
 	for n := engine.NodeID(1); n <= 4; n++ {
 		s.nodes = append(s.nodes, engine.Node{ID: n, Address: fmt.Sprintf("127.0.0.1:%d", port+int(n))})
 	}
@@ -274,7 +276,7 @@ func run(ctx context.Context, id engine.NodeID, port, web int, dir string, in io
 	defer abort()
 	// Goroutine: cancels the work that still waits, so that it gets an answer; returns at once.
 	context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, abort) })
-	server, err := serve(work, fmt.Sprintf("127.0.0.1:%d", web+int(id)), s.host, registry)
+	server, err := s.serve(work, registry)
 	if err != nil {
 		return err
 	}

@@ -178,8 +178,7 @@ func TestMove(t *testing.T) {
 
 	move(t, append(hosts, spare), 3, 4)
 	for said := ""; said != "key3 is in shard 2, which this host does not have"; {
-		// Until it has heard that it was removed, a read fails, or the leader still confirms it.
-		if said = hosts[2].ask("key3"); strings.Contains(said, "=") && said != "key3=3" {
+		if said = hosts[2].ask("key3"); strings.Contains(said, "=") { // until it has heard that it was removed, it says something else
 			t.Fatalf("the old host says %q", said)
 		}
 	}
@@ -202,6 +201,38 @@ func TestMove(t *testing.T) {
 	page, err := io.ReadAll(r.Body)
 	if err != nil || !strings.Contains(string(page), `group="2"`) {
 		t.Errorf("%v, no group 2 in\n%s", err, page)
+	}
+}
+
+// Hosts 1 to 3 have Config.Join, with which they join each group that they open.
+func TestMovedShardStaysAway(t *testing.T) {
+	t.Parallel()
+	const away = "key3 is in shard 2, which this host does not have"
+	dir, port := t.TempDir(), basePort(t)
+	hosts := start(t, dir, port, 1, 2, 3, 4)
+	fmt.Fprintln(hosts[0].in, "key3=3")
+	hosts[0].ask("key3") // answered when the write is done
+	move(t, hosts, 3, 4)
+	for hosts[2].ask("key3") != away { // until it has heard that it was removed
+		time.Sleep(time.Millisecond)
+	}
+	staysAway := func(when string) {
+		t.Helper()
+		for range 100 {
+			if said := hosts[2].ask("key3"); said != away {
+				t.Fatalf("%s, the old host says %q", when, said)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	staysAway("after the move")
+	hosts[2].stop()
+	hosts[2] = start(t, dir, port, 3)[0]
+	staysAway("after a restart")
+
+	move(t, hosts, 4, 3)
+	if said := hosts[2].ask("key3"); said != "key3=3" {
+		t.Errorf("the host to which the shard has returned says %q", said)
 	}
 }
 

@@ -35,10 +35,8 @@ func (s *store) open(ctx context.Context) error {
 			groups = append(groups, g.Group)
 		}
 	}
-	for _, group := range groups {
-		if err := s.join(ctx, group); err != nil {
-			return err
-		}
+	if err := s.joinAll(ctx, groups); err != nil {
+		return err
 	}
 	// Don't wait for the shards that were created later: one that was deleted while this host was
 	// down never gets a leader.
@@ -52,11 +50,25 @@ func (s *store) open(ctx context.Context) error {
 	return nil
 }
 
+// joinAll opens the shards that have not moved away, unless a move has just done so.
+func (s *store) joinAll(ctx context.Context, groups []engine.GroupID) error {
+	s.moving.Lock()
+	defer s.moving.Unlock()
+	for _, group := range groups {
+		if _, open := s.host.Group(group); open || s.host.IsRemoved(group) {
+			continue
+		}
+		if err := s.join(ctx, group); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // await waits until a shard has a leader, unless this host is not meant to have the shard.
 func (s *store) await(ctx context.Context, group engine.GroupID) error {
 	raft, open := s.host.Group(group)
-	expected := s.host.NodeID() <= founders && !s.host.IsRemoved(group)
-	if !open || (!expected && s.member(group) == nil) {
+	if !open || (s.host.NodeID() > founders && s.member(group) == nil) {
 		return nil
 	}
 	if _, err := raft.WaitLeader(ctx); !errors.As(err, new(*engine.RemovedError)) {
@@ -65,7 +77,8 @@ func (s *store) await(ctx context.Context, group engine.GroupID) error {
 	return nil
 }
 
-// join opens this host's member of a group. It rests until the group's leader adds the host.
+// join opens this host's member of a group. Hosts 1 to 3 then ask to be added, unless they are
+// members. Host 4 rests until the group's leader adds it.
 func (s *store) join(ctx context.Context, group engine.GroupID) (err error) {
 	in := &shard{group: group}
 	if in.raft, err = s.host.Open(group, engine.GroupConfig{}, in); err == nil {
@@ -128,7 +141,7 @@ func (s *store) unusedNumber() engine.GroupID {
 }
 
 // tend spreads the leaders over the hosts every few seconds, since a host that comes back leads
-// nothing. It deletes a shard that this host has left, and is then ready to get it back.
+// nothing. It deletes a shard that this host has left.
 func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 	for ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -149,45 +162,6 @@ func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 			log.Print(err)
 		}
 	}
-}
-
-// leave deletes a shard that this host has left, and opens an empty member for its return.
-func (s *store) leave(ctx context.Context, group engine.GroupID) error {
-	err := s.host.Remove(ctx, group)
-	// If the shard has returned meanwhile, Remove keeps its data, but may have closed its member.
-	// The group would then have a voter that never answers.
-	if _, open := s.host.Group(group); !open && ctx.Err() == nil {
-		err = errors.Join(err, s.join(ctx, group))
-	}
-	return err
-}
-
-// move moves a shard from one host to another while clients use it, and returns what came of it.
-// order has the numbers of all three. Only the shard's leader can do it.
-func (s *store) move(ctx context.Context, order string) string {
-	var number engine.GroupID
-	var from, to engine.NodeID
-	if _, err := fmt.Sscan(order, &number, &from, &to); err != nil || number < 1 || number > shards || to < 1 || int(to) > len(s.nodes) {
-		return "want the numbers of a shard, of a host that has it, and of one that does not: move 2 3 4"
-	}
-	in := s.member(number)
-	if in == nil {
-		return fmt.Sprintf("this host does not have shard %d", number)
-	}
-	raft := in.raft
-	// The new host receives the shard as a learner, which has no vote, while the old one still has
-	// its own.
-	_, err := raft.ChangeMembership(ctx, engine.AddLearner(s.nodes[to-1]))
-	if err == nil {
-		err = raft.WaitCaughtUp(ctx, to)
-	}
-	if err == nil {
-		_, err = raft.ChangeMembership(ctx, engine.Promote(to), engine.Remove(from))
-	}
-	if err != nil {
-		return err.Error()
-	}
-	return fmt.Sprintf("shard %d has moved from host %d to host %d", number, from, to)
 }
 
 // loadTime is how long a load lasts. Tests shorten it.
@@ -244,16 +218,21 @@ func observe(cfg *engine.HostConfig) (*metrics.HostCollector, *prometheus.Regist
 	return collector, registry
 }
 
-// serve answers Prometheus and command millrace at an address until the server is closed.
+func (s *store) webAddress(host engine.NodeID) string {
+	return fmt.Sprintf("127.0.0.1:%d", s.web+int(host))
+}
+
+// serve answers Prometheus, command millrace and the other hosts until the server is closed.
 // Requests are canceled when ctx ends.
-func serve(ctx context.Context, address string, host *engine.Host, registry *prometheus.Registry) (*http.Server, error) {
-	listener, err := net.Listen("tcp", address)
+func (s *store) serve(ctx context.Context, registry *prometheus.Registry) (*http.Server, error) {
+	listener, err := net.Listen("tcp", s.webAddress(s.host.NodeID()))
 	if err != nil {
 		return nil, err
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	mux.Handle("/millrace/", admin.NewHost(host, admin.Config{DeleteGroup: host.Abandon}))
+	mux.Handle("/millrace/", admin.NewHost(s.host, admin.Config{DeleteGroup: s.host.Abandon}))
+	mux.Handle("PUT /shards/{number}", admin.Guard(http.HandlerFunc(s.receive)))
 	server := &http.Server{Handler: mux, BaseContext: func(net.Listener) context.Context { return ctx }}
 	// Goroutine: serves metrics and operators; ends when the caller closes the server.
 	go func() {

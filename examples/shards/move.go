@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/engine"
+)
+
+// move moves a shard from one host to another while clients use it, and returns what came of it.
+// order has the numbers of all three. Only the shard's leader can do it.
+func (s *store) move(ctx context.Context, order string) string {
+	var number engine.GroupID
+	var from, to engine.NodeID
+	if _, err := fmt.Sscan(order, &number, &from, &to); err != nil || number < 1 || number > shards || to < 1 || int(to) > len(s.nodes) {
+		return "want the numbers of a shard, of a host that has it, and of one that does not: move 2 3 4"
+	}
+	in := s.member(number)
+	if in == nil {
+		return fmt.Sprintf("this host does not have shard %d", number)
+	}
+	raft := in.raft
+	// The new host receives the shard as a learner, which has no vote, while the old one still has
+	// its own.
+	_, err := raft.ChangeMembership(ctx, engine.AddLearner(s.nodes[to-1]))
+	if err == nil {
+		// Only now: with Join, a host that is no member would add itself as a further voter.
+		err = s.invite(ctx, to, number)
+	}
+	if err == nil {
+		err = raft.WaitCaughtUp(ctx, to)
+	}
+	if err == nil {
+		_, err = raft.ChangeMembership(ctx, engine.Promote(to), engine.Remove(from))
+	}
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprintf("shard %d has moved from host %d to host %d", number, from, to)
+}
+
+// invite asks a host to open its member of a shard.
+func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.GroupID) error {
+	url := fmt.Sprintf("http://%s/shards/%d", s.webAddress(host), group)
+	request, err := http.NewRequestWithContext(ctx, http.MethodPut, url, nil)
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return fmt.Errorf("start host %d, and repeat the move: %w", host, err)
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode == http.StatusOK {
+		return nil
+	}
+	reason, err := io.ReadAll(answer.Body)
+	return errors.Join(fmt.Errorf("host %d: %s", host, strings.TrimSpace(string(reason))), err)
+}
+
+// receive answers [store.invite].
+func (s *store) receive(w http.ResponseWriter, r *http.Request) {
+	n, err := strconv.ParseUint(r.PathValue("number"), 10, 63)
+	if err != nil || n < 1 || n > shards {
+		http.Error(w, fmt.Sprintf("shard %q: want 1 to %d", r.PathValue("number"), shards), http.StatusBadRequest)
+		return
+	}
+	s.moving.Lock()
+	defer s.moving.Unlock()
+	if _, open := s.host.Group(engine.GroupID(n)); open {
+		return
+	}
+	if err := s.join(r.Context(), engine.GroupID(n)); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}
+
+// leave deletes a shard that this host has left. It stays closed until a move brings it back: with
+// Join, opening it would undo the move.
+func (s *store) leave(ctx context.Context, group engine.GroupID) error {
+	s.moving.Lock()
+	defer s.moving.Unlock()
+	err := s.host.Remove(ctx, group)
+	// If the shard has returned meanwhile, Remove keeps its data, but may have closed its member.
+	// The group would then have a voter that never answers.
+	if _, open := s.host.Group(group); !open && !s.host.IsRemoved(group) && ctx.Err() == nil {
+		err = errors.Join(err, s.join(ctx, group))
+	}
+	return err
+}
