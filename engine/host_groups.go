@@ -71,8 +71,9 @@ func (h *Host) Group(group GroupID) (member *Raft, open bool) {
 // [Config].ElectionTimeoutMax. The group need not be open: its member may have stopped itself.
 //
 // The group may return: open it with [Host.Open] and an empty state machine, and add the host as a
-// new member with ChangeMembership. [Raft.Initialize] then returns [ErrInitialized], even if no
-// other host has the group any more: a new group needs a new ID.
+// new member with ChangeMembership. With [Config].Join, opening it asks for that, so leave a group
+// closed that is to stay away; see [Host.IsRemoved]. [Raft.Initialize] returns [ErrInitialized],
+// even if no other host has the group any more: a new group needs a new ID.
 //
 // Errors: an [ArgumentError] if the host has no such group, or the newest membership still has this
 // host and other nodes; the context's error, if the context ended before that was known; the error

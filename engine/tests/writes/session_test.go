@@ -305,6 +305,9 @@ func TestSessionStateThatCannotBe(t *testing.T) {
 			t.Errorf("%+v: %v, want an ArgumentError", state, err)
 		}
 	}
+	if _, err := engine.ResumeSession(nil, engine.SessionState{ID: 1, Next: 1}); !errors.As(err, new(*engine.ArgumentError)) {
+		t.Errorf("without a node: %v, want an ArgumentError", err)
+	}
 	if _, err := engine.ResumeSession(r, engine.SessionState{ID: 1, Next: 1031, Open: []uint64{6, 1029}}); err != nil {
 		t.Errorf("1024 serials, the first and the last open: %v", err)
 	}
