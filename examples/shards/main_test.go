@@ -212,6 +212,11 @@ func TestMovedShardStaysAway(t *testing.T) {
 	hosts := start(t, dir, port, 1, 2, 3, 4)
 	fmt.Fprintln(hosts[0].in, "key3=3")
 	hosts[0].ask("key3") // answered when the write is done
+	for _, order := range []string{"move 2 3 3", "move 2 4 3"} {
+		if said := hosts[0].ask(order); !strings.Contains(said, "want one that has shard 2, and another") {
+			t.Errorf("%s: %q", order, said)
+		}
+	}
 	move(t, hosts, 3, 4)
 	for hosts[2].ask("key3") != away { // until it has heard that it was removed
 		time.Sleep(time.Millisecond)
@@ -230,8 +235,13 @@ func TestMovedShardStaysAway(t *testing.T) {
 	hosts[2] = start(t, dir, port, 3)[0]
 	staysAway("after a restart")
 
-	move(t, hosts, 4, 3)
-	if said := hosts[2].ask("key3"); said != "key3=3" {
+	// The move waits for a host that is down, and invites it once it runs.
+	hosts[2].stop()
+	up := []*terminal{hosts[0], hosts[1], hosts[3]}
+	restarted := make(chan *terminal)
+	time.AfterFunc(time.Second, func() { restarted <- start(t, dir, port, 3)[0] })
+	move(t, up, 4, 3)
+	if said := (<-restarted).ask("key3"); said != "key3=3" {
 		t.Errorf("the host to which the shard has returned says %q", said)
 	}
 }

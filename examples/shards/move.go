@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/engine"
 )
@@ -25,14 +27,15 @@ func (s *store) move(ctx context.Context, order string) string {
 		return fmt.Sprintf("this host does not have shard %d", number)
 	}
 	raft := in.raft
+	members := raft.Membership()
+	if _, has := members.Node(from); !has || from == to {
+		return fmt.Sprintf("from host %d to host %d: want one that has shard %d, and another", from, to, number)
+	}
 	// The new host receives the shard as a learner, which has no vote, while the old one still has
 	// its own.
 	_, err := raft.ChangeMembership(ctx, engine.AddLearner(s.nodes[to-1]))
 	if err == nil {
-		// Only now: with Join, a host that is no member would add itself as a further voter.
-		err = s.invite(ctx, to, number)
-	}
-	if err == nil {
+		s.inviteLearners(ctx, number)
 		err = raft.WaitCaughtUp(ctx, to)
 	}
 	if err == nil {
@@ -44,8 +47,30 @@ func (s *store) move(ctx context.Context, order string) string {
 	return fmt.Sprintf("shard %d has moved from host %d to host %d", number, from, to)
 }
 
-// invite asks a host to open its member of a shard.
+// inviteLearners asks the learners of a shard to open it, if this host leads it. Only a member may
+// be invited: with Join, any other host would add itself as a further voter.
+func (s *store) inviteLearners(ctx context.Context, group engine.GroupID) {
+	in := s.member(group)
+	if in == nil {
+		return
+	}
+	if leader, _ := in.raft.Leader(); leader.ID != s.host.NodeID() {
+		return
+	}
+	members := in.raft.Membership()
+	for _, n := range members.Nodes {
+		if members.IsVoter(n.ID) {
+			continue
+		}
+		if err := s.invite(ctx, n.ID, group); err != nil && ctx.Err() == nil {
+			log.Printf("shard %d waits for host %d: %v", group, n.ID, err)
+		}
+	}
+}
+
 func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.GroupID) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
 	url := fmt.Sprintf("http://%s/shards/%d", s.webAddress(host), group)
 	request, err := http.NewRequestWithContext(ctx, http.MethodPut, url, nil)
 	if err != nil {
@@ -53,14 +78,14 @@ func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.Gro
 	}
 	answer, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return fmt.Errorf("start host %d, and repeat the move: %w", host, err)
+		return err
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode == http.StatusOK {
 		return nil
 	}
 	reason, err := io.ReadAll(answer.Body)
-	return errors.Join(fmt.Errorf("host %d: %s", host, strings.TrimSpace(string(reason))), err)
+	return errors.Join(errors.New(strings.TrimSpace(string(reason))), err)
 }
 
 // receive answers [store.invite].
@@ -80,7 +105,7 @@ func (s *store) receive(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// leave deletes a shard that this host has left. It stays closed until a move brings it back: with
+// leave deletes a shard that this host has left. It stays closed until the host is invited: with
 // Join, opening it would undo the move.
 func (s *store) leave(ctx context.Context, group engine.GroupID) error {
 	s.moving.Lock()

@@ -50,7 +50,7 @@ func (s *store) open(ctx context.Context) error {
 	return nil
 }
 
-// joinAll opens the shards that have not moved away, unless a move has just done so.
+// joinAll opens the shards that have not moved away, unless an invitation has just done so.
 func (s *store) joinAll(ctx context.Context, groups []engine.GroupID) error {
 	s.moving.Lock()
 	defer s.moving.Unlock()
@@ -141,7 +141,8 @@ func (s *store) unusedNumber() engine.GroupID {
 }
 
 // tend spreads the leaders over the hosts every few seconds, since a host that comes back leads
-// nothing. It deletes a shard that this host has left.
+// nothing, and invites learners, which may have restarted or been added by an operator. It deletes a
+// shard that this host has left.
 func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 	for ctx.Err() == nil {
 		soon, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -156,6 +157,9 @@ func (s *store) tend(ctx context.Context, left *engine.GroupEvents) {
 			return
 		default: // nothing was left
 			_, _ = s.host.SpreadLeaders(ctx) // a transfer that fails is tried again soon
+			for group := engine.GroupID(1); group <= shards; group++ {
+				s.inviteLearners(ctx, group)
+			}
 			continue
 		}
 		if err != nil {
