@@ -11,8 +11,8 @@
 // folder has the figures of each round, and for each set the commands, commit and machine of its
 // last measurement. It is saved after each set, so a run that is interrupted loses only that one.
 // The pages' tables and docs/latency.svg are made from that file alone. A table that needs a new
-// set, or new commands of an old one, says so until these are measured. If the sets are from
-// several machines, a table names its own unless that is the usual one.
+// set, or new commands of an old one, says so until these are measured. A table names its commit and
+// machine only if they differ from the legend's.
 //
 // Disturbed rounds don't count. A set with too many gets more rounds after the other sets, as far
 // as -attempts and -within allow. A figure that still lacks quiet rounds is the median of all, and

@@ -2,10 +2,9 @@ package main
 
 import "time"
 
-// losses has the loads on which raft-rs beats Millrace. Its sets are measured at different times,
-// so each row names its commit.
+// losses has the loads on which raft-rs beats Millrace.
 func losses(d *data) string {
-	t := newTable(relativeToRust, "write/s", "p99", "CPU time per write", "commit")
+	t := newTable(relativeToRust, "write/s", "p99", "CPU time per write")
 	row := func(title, set string, load ...any) {
 		cells := []string{title}
 		for _, figure := range []string{rate, p99, cpu} {
@@ -16,7 +15,7 @@ func losses(d *data) string {
 				cells = append(cells, ratios.format(twoDecimals))
 			}
 		}
-		t.row(append(cells, d.Methods[set].Commit)...)
+		t.row(cells...)
 	}
 	row("1 client", "libraries", 1)
 	row("256 clients", "libraries", 256)

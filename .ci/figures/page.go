@@ -79,10 +79,11 @@ func (d *data) render(name string) string {
 	if slices.Contains(readmeBlocks, name) {
 		return marksInWords.Replace(text)
 	}
-	if len(d.used) > 0 && name != "losses" { // whose rows name their commits
+	usual := d.usualOrigin()
+	if slices.ContainsFunc(d.used, func(set string) bool { return d.Methods[set].Commit != usual.Commit }) {
 		text += d.commits()
 	}
-	if slices.ContainsFunc(d.machines(d.used), func(machine string) bool { return machine != d.usualMachine() }) {
+	if slices.ContainsFunc(d.machines(d.used), func(machine string) bool { return machine != usual.Machine }) {
 		text += d.measuredOn()
 	}
 	return text
@@ -90,18 +91,19 @@ func (d *data) render(name string) string {
 
 // legend says once what holds for the tables of a page.
 func legend(d *data) string {
-	return fmt.Sprintf("Measured on %s, unless noted.\n%s\n", d.usualMachine(), disturbedNote) + d.pausedLegend()
+	usual := d.usualOrigin()
+	return fmt.Sprintf("Measured on %s, at commit %s, unless noted.\n%s\n", usual.Machine, usual.Commit, disturbedNote) + d.pausedLegend()
 }
 
 const disturbedNote = disturbedMark + " Includes rounds disturbed by other load."
 
-// usualMachine returns the machine that measured the most sets.
-func (d *data) usualMachine() (usual string) {
-	counts := map[string]int{}
+// usualOrigin returns the commit and machine of the most sets.
+func (d *data) usualOrigin() (usual origin) {
+	counts := map[origin]int{}
 	for _, s := range sets {
 		if m, measured := d.Methods[s.name]; measured {
-			if counts[m.Machine]++; counts[m.Machine] > counts[usual] {
-				usual = m.Machine
+			if counts[m.origin]++; counts[m.origin] > counts[usual] {
+				usual = m.origin
 			}
 		}
 	}

@@ -83,13 +83,18 @@ func TestSetsKeepTheirMethodUntilTheyAreMeasuredAgain(t *testing.T) {
 	}
 	for _, c := range [][2]string{
 		{"method", "| `old command` | c0ffee | 2 |"}, {"method", "Machine 2 is virtual: old machine"}, {"method", "--rounds 8` | decade | 1 |"},
-		{"on-disk", "state in pebble | 1 |"}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "Measured on new machine,"},
+		{"on-disk", "state in pebble | 1 |"}, {"on-disk", "An old driver."}, {"on-disk", "Measured on old machine."}, {"legend", "Measured on new machine, at commit decade,"},
 		{"on-disk", "Commit c0ffee."},
 		{"compression", "Not measured yet: `go run ./.ci/figures compression`"},
 	} {
 		if text := d.render(c[0]); !strings.Contains(text, c[1]) || d.missing != nil {
 			t.Errorf("table %s lacks %q; %v\n%s", c[0], c[1], d.missing, text)
 		}
+	}
+	old := d.Methods["on-disk"]
+	d.Methods["on-disk"] = method{origin: d.Methods["in-flight"].origin, Commands: old.Commands}
+	if text := d.render("on-disk"); strings.Contains(text, "Commit") || strings.Contains(text, "Measured on") {
+		t.Errorf("a table repeats the legend:\n%s", text)
 	}
 	delete(d.Sets["on-disk"], label(pebble, 1)) // as if the old command had not measured it
 	if text := d.render("on-disk"); !strings.Contains(text, "Not measured yet: `go run ./.ci/figures on-disk`") || d.missing != nil {
