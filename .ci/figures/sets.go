@@ -65,8 +65,8 @@ const (
 	overloadedCores = "overloaded-cores"
 	timedAtLeader   = "run one-in-flight --target millrace --clients 256 --deadline 1s"
 	timedInPools    = timedAtLeader + " --sessions --write-at any"
-	offeredAtLeader = 160_000
-	offeredInPools  = 110_000
+	offeredAtLeader = 250_000 // the most that the suite offers with this deadline
+	offeredInPools  = 220_000
 	callsMax        = 2048
 )
 
