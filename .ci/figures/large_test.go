@@ -24,6 +24,9 @@ func TestLargeStateHasRoundsOnlyForRates(t *testing.T) {
 	if err != nil || !d.finished(s) {
 		t.Errorf("six quiet rounds don't finish the set: %v", err)
 	}
+	if text := d.render("legend"); !strings.Contains(text, "c0ffee") {
+		t.Errorf("the legend lacks the commit:\n%s", text)
+	}
 	for _, want := range []string{"| 35 | 36 | 37 |", "snapshot | 30 ms |", "writes | 2.0 s | 2.0 s† | 2.0 s, by snapshot |"} {
 		if text := d.render(largeState); !strings.Contains(text, want) || d.missing != nil {
 			t.Errorf("the table lacks %q; %v\n%s", want, d.missing, text)

@@ -218,16 +218,16 @@ func TestMovedShardStaysAway(t *testing.T) {
 		}
 	}
 	move(t, hosts, 3, 4)
-	for hosts[2].ask("key3") != away { // until it has heard that it was removed
-		time.Sleep(time.Millisecond)
+	for said := ""; said != away; { // until it has heard that it was removed
+		said = hosts[2].ask("key3")
 	}
 	staysAway := func(when string) {
 		t.Helper()
-		for range 100 {
+		// No event shows that a host does not ask to join.
+		for end := time.Now().Add(time.Second); time.Now().Before(end); {
 			if said := hosts[2].ask("key3"); said != away {
 				t.Fatalf("%s, the old host says %q", when, said)
 			}
-			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	staysAway("after the move")
