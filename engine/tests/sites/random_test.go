@@ -263,7 +263,7 @@ func TestAboveCapacity(t *testing.T) {
 			t.Errorf("want at least %v on average", usualShare)
 		}
 	})
-	eachSeed(t, byForm(2, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(4, 6, 40, 200), func(t *testing.T, d *rand.Rand) {
 		c, used := drawSite(d), oneOf(d, 1.5, 2, 3)
 		c.PerSecond = 200
 		c.drawLimit(d, used)
@@ -312,7 +312,8 @@ func (c scenario) shareBound() (shareMin float64, runs int) {
 	case c.After.RoundTrip < 70*ms:
 		return 0.5, 3
 	}
-	return 0.45, byForm(3, 3, 3, 12)
+	// Single runs of seed 0 have a standard deviation of 0.25.
+	return 0.45, 12
 }
 
 // TestAboveCapacityWithTightDeadline: a queue of half the path would make every write late.
