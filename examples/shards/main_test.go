@@ -127,15 +127,22 @@ func TestEmptyHostsWait(t *testing.T) {
 	running.Wait()
 }
 
-// move moves shard 2. Its leader does it, and the others say that they can't.
+// askLeader returns the answer of shard 2's leader to an order. The others say that they can't.
+func askLeader(hosts []*terminal, order string) string {
+	for i := 0; ; i++ {
+		said := hosts[i%len(hosts)].ask(order)
+		if said != "this host does not have shard 2" && !strings.Contains(said, "is not the leader") {
+			return said
+		}
+	}
+}
+
+// move moves shard 2.
 func move(t *testing.T, hosts []*terminal, from, to int) {
 	t.Helper()
-	done := fmt.Sprintf("shard 2 has moved from host %d to host %d", from, to)
-	for i, said := 0, ""; said != done; i++ {
-		said = hosts[i%len(hosts)].ask(fmt.Sprintf("move 2 %d %d", from, to))
-		if said != done && said != "this host does not have shard 2" && !strings.Contains(said, "is not the leader") {
-			t.Fatal(said)
-		}
+	said := askLeader(hosts, fmt.Sprintf("move 2 %d %d", from, to))
+	if said != fmt.Sprintf("shard 2 has moved from host %d to host %d", from, to) {
+		t.Fatal(said)
 	}
 }
 
@@ -213,7 +220,7 @@ func TestMovedShardStaysAway(t *testing.T) {
 	fmt.Fprintln(hosts[0].in, "key3=3")
 	hosts[0].ask("key3") // answered when the write is done
 	for _, order := range []string{"move 2 3 3", "move 2 4 3"} {
-		if said := hosts[0].ask(order); !strings.Contains(said, "want one that has shard 2, and another") {
+		if said := askLeader(hosts, order); !strings.Contains(said, "want one that has shard 2, and another") {
 			t.Errorf("%s: %q", order, said)
 		}
 	}
@@ -231,6 +238,17 @@ func TestMovedShardStaysAway(t *testing.T) {
 		}
 	}
 	staysAway("after the move")
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, fmt.Sprintf("http://127.0.0.1:%d/shards/2", port+4+3), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if answer.Body.Close(); answer.StatusCode != http.StatusUnauthorized {
+		t.Errorf("an invitation without the token gets %s", answer.Status)
+	}
 	hosts[2].stop()
 	hosts[2] = start(t, dir, port, 3)[0]
 	staysAway("after a restart")
@@ -238,10 +256,18 @@ func TestMovedShardStaysAway(t *testing.T) {
 	// The move waits for a host that is down, and invites it once it runs.
 	hosts[2].stop()
 	up := []*terminal{hosts[0], hosts[1], hosts[3]}
-	restarted := make(chan *terminal)
-	time.AfterFunc(time.Second, func() { restarted <- start(t, dir, port, 3)[0] })
-	move(t, up, 4, 3)
-	if said := (<-restarted).ask("key3"); said != "key3=3" {
+	moved := make(chan string, 1)
+	go func() { moved <- askLeader(up, "move 2 4 3") }()
+	select {
+	case said := <-moved:
+		t.Fatalf("while the new host is down, the leader says %q", said)
+	case <-time.After(time.Second):
+	}
+	hosts[2] = start(t, dir, port, 3)[0]
+	if said := <-moved; said != "shard 2 has moved from host 4 to host 3" {
+		t.Fatal(said)
+	}
+	if said := hosts[2].ask("key3"); said != "key3=3" {
 		t.Errorf("the host to which the shard has returned says %q", said)
 	}
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +29,10 @@ func (s *store) move(ctx context.Context, order string) string {
 		return fmt.Sprintf("this host does not have shard %d", number)
 	}
 	raft := in.raft
+	// A follower's membership may be out of date, so it can't judge the order.
+	if leader, _ := raft.Leader(); leader.ID != s.host.NodeID() {
+		return (&engine.NotLeaderError{Node: s.host.NodeID(), Group: number, Leader: leader}).Error()
+	}
 	members := raft.Membership()
 	if _, has := members.Node(from); !has || from == to {
 		return fmt.Sprintf("from host %d to host %d: want one that has shard %d, and another", from, to, number)
@@ -76,6 +82,7 @@ func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.Gro
 	if err != nil {
 		return err
 	}
+	request.Header.Set("Authorization", credential())
 	answer, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
@@ -88,8 +95,16 @@ func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.Gro
 	return errors.Join(errors.New(strings.TrimSpace(string(reason))), err)
 }
 
+// credential proves that a request is from a host. An invitation can add a voter, so it needs the
+// operators' token, if there is one.
+func credential() string { return strings.TrimSpace("Bearer " + os.Getenv("MILLRACE_TOKEN")) }
+
 // receive answers [store.invite].
 func (s *store) receive(w http.ResponseWriter, r *http.Request) {
+	if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte(credential())) != 1 {
+		http.Error(w, "want the same MILLRACE_TOKEN on all hosts", http.StatusUnauthorized)
+		return
+	}
 	n, err := strconv.ParseUint(r.PathValue("number"), 10, 63)
 	if err != nil || n < 1 || n > shards {
 		http.Error(w, fmt.Sprintf("shard %q: want 1 to %d", r.PathValue("number"), shards), http.StatusBadRequest)
