@@ -18,9 +18,9 @@ var brokenMachines = []struct{ bug, found string }{
 	{"answers differ", "apply/the same commands give the same states and answers"},
 	{"a batch counts once", "apply/batches make no difference"},
 	{"entries are kept", "apply/entries belong to the caller"},
-	{"entries are changed", "apply/entries belong to the caller"},
+	{"log ids of entries are changed", "apply/entries belong to the caller"},
 	{"log ids are changed", "apply/entries belong to the caller"},
-	{"answers share a buffer", "apply/answers don't change later"},
+	{"answers share a buffer", "apply/batches make no difference"},
 	{"a batch is cut", "apply/a large batch"},
 	{"capturing clears", "snapshot/changes nothing"},
 	{"what is captured goes on", "snapshot/holds exactly what was captured"},
@@ -135,6 +135,20 @@ func TestBrokenMachines(t *testing.T) {
 		}
 	}
 	t.Logf("%d cases, %d broken state machines", len(cases), len(brokenMachines))
+}
+
+// TestWhatTheContractAllows: Apply may change its entries' data, and use its results' memory again in
+// the next call.
+func TestWhatTheContractAllows(t *testing.T) {
+	for _, habit := range []string{"data is changed", "calls share a buffer"} {
+		for _, group := range machineGroups() {
+			for _, one := range group.cases {
+				if problems, _ := tryMachine(t, habit, toyWhole, group, one); problems != "" {
+					t.Errorf("%s: %s/%s: %s", habit, group.name, one.name, problems)
+				}
+			}
+		}
+	}
 }
 
 // TestErrorsOfWhatIsTested: an error of Open, Apply or Close fails the case.

@@ -70,8 +70,8 @@
 //
 // # Requirements for a state machine
 //
-//   - apply: the same commands give the same states and answers, regardless of batches. Apply keeps
-//     neither entries nor results, and doesn't change answers later.
+//   - apply: the same commands give the same states and answers, regardless of batches. Apply copies
+//     what it keeps of its entries and results, and changes no log ID.
 //   - snapshot: a snapshot contains the state as captured, whatever is applied or restored before
 //     it is written. Capturing changes nothing. A capture may be closed without being written.
 //     Errors of the writer are returned. WriteTo flushes, and returns the number of bytes that the

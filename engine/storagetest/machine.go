@@ -130,7 +130,6 @@ func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCa
 		one.run(s)
 	}
 	for _, l := range s.instances {
-		l.checkAnswers()
 		if l.m != nil {
 			l.close()
 		}
@@ -219,14 +218,11 @@ type instance struct {
 	place   MachinePlace
 	m       contract.StateMachine
 	n       int
-	answers []kept
+	answers []string
 	adopted adopted
 	// renumbered gives every command another log id; see [machineRun.useOfIDs].
 	renumbered bool
 }
-
-// kept holds an answer of Apply and a copy, to detect later changes.
-type kept struct{ given, copy []byte }
 
 // instance creates a storage and opens it.
 func (s *machineRun) instance() *instance {
@@ -263,8 +259,8 @@ func (l *instance) close() {
 
 func (l *instance) state() string { l.s.Helper(); return l.s.stateOf(l.m) }
 
-// apply applies the next n commands in one call. Apply must not change the entries; afterwards they
-// are overwritten.
+// apply applies the next n commands in one call. Like a node, it copies the results when Apply
+// returns. Then it overwrites the entries.
 func (l *instance) apply(n int) {
 	l.s.Helper()
 	entries := l.s.entries(l.n, l.n+n)
@@ -276,13 +272,15 @@ func (l *instance) apply(n int) {
 		l.s.Fatalf("Apply of commands %d to %d: %v", l.n, l.n+n-1, err)
 	}
 	for i, e := range entries {
-		if e.ID != l.id(l.n+i) || !bytes.Equal(e.Data, l.s.config.Command(l.n+i)) {
-			l.s.Fatalf("Apply changed entry %d to %v with %.80q", l.n+i, e.ID, e.Data)
+		if e.ID != l.id(l.n+i) {
+			l.s.Fatalf("Apply changed the log id of entry %d to %v, was %v", l.n+i, e.ID, l.id(l.n+i))
 		}
 		if results[i].LogID != l.id(l.n+i) {
 			l.s.Fatalf("Apply changed the log id of result %d to %v, was %v", l.n+i, results[i].LogID, l.id(l.n+i))
 		}
-		l.answers = append(l.answers, kept{results[i].Data, bytes.Clone(results[i].Data)})
+		l.answers = append(l.answers, string(results[i].Data))
+	}
+	for i, e := range entries {
 		for j := range e.Data {
 			e.Data[j] ^= 0xFF
 		}
@@ -295,16 +293,6 @@ func (l *instance) applyTo(n int) {
 	l.s.Helper()
 	for l.n < n {
 		l.apply(1)
-	}
-}
-
-// checkAnswers checks that no answer has changed since Apply returned it.
-func (l *instance) checkAnswers() {
-	l.s.Helper()
-	for i, a := range l.answers {
-		if !bytes.Equal(a.given, a.copy) {
-			l.s.Errorf("answer %d is now %.80q, but Apply returned %.80q", i, a.given, a.copy)
-		}
 	}
 }
 

@@ -57,13 +57,9 @@ func (s *machineRun) useOfIDs() idUse {
 		other.apply(1)
 		use.inState = use.inState || usual.state() != other.state()
 	}
-	use.inAnswers = !sameAnswers(usual.answers, other.answers)
+	use.inAnswers = !slices.Equal(usual.answers, other.answers)
 	s.idUse = &use
 	return use
-}
-
-func sameAnswers(a, b []kept) bool {
-	return slices.EqualFunc(a, b, func(a, b kept) bool { return bytes.Equal(a.copy, b.copy) })
 }
 
 // twin returns a new instance that has adopted the same state and applied the same entries, without

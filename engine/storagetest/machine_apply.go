@@ -33,8 +33,8 @@ var applyCases = []machineCase{
 			if x, y := a.state(), b.state(); x != y {
 				s.Fatalf("states %.200q and %.200q after %d commands", x, y, n+1)
 			}
-			if !bytes.Equal(a.answers[n].copy, b.answers[n].copy) {
-				s.Fatalf("answers %.80q and %.80q to command %d", a.answers[n].copy, b.answers[n].copy, n)
+			if a.answers[n] != b.answers[n] {
+				s.Fatalf("answers %.80q and %.80q to command %d", a.answers[n], b.answers[n], n)
 			}
 		}
 	}},
@@ -48,9 +48,9 @@ var applyCases = []machineCase{
 			}
 			many.check()
 			for i := range commands {
-				if !bytes.Equal(one.answers[i].copy, many.answers[i].copy) {
-					s.Fatalf("command %d in a batch of %d got the answer %.80q, alone %.80q", i, size, many.answers[i].copy,
-						one.answers[i].copy)
+				if one.answers[i] != many.answers[i] {
+					s.Fatalf("command %d in a batch of %d got the answer %.80q, alone %.80q", i, size, many.answers[i],
+						one.answers[i])
 				}
 			}
 		}
@@ -61,11 +61,6 @@ var applyCases = []machineCase{
 			l.apply(3)
 			l.check()
 		}
-	}},
-	{"answers don't change later", func(s *machineRun) { // compared at the end of the run
-		l := s.instance()
-		l.apply(commands / 2)
-		l.applyTo(commands)
 	}},
 	{"a large batch", func(s *machineRun) {
 		l := s.instance()
@@ -273,9 +268,9 @@ var restoreCases = []machineCase{
 		for i := range commands {
 			l.apply(1)
 			to.apply(1)
-			if !bytes.Equal(l.answers[commands+i].copy, to.answers[i].copy) {
+			if l.answers[commands+i] != to.answers[i] {
 				s.Fatalf("command %d after a restore got the answer %.80q, without it %.80q", commands+i,
-					to.answers[i].copy, l.answers[commands+i].copy)
+					to.answers[i], l.answers[commands+i])
 			}
 		}
 		to.check()

@@ -55,8 +55,8 @@ func (m *toyMachine) Apply(entries []codec.Entry, results []contract.Result) err
 		switch {
 		case m.is("every third command is dropped") && len(m.lines) == 2, m.is("a batch is cut") && i >= 100:
 			continue
-		case m.is("entries are changed"):
-			e.Data[0] = 'X'
+		case m.is("log ids of entries are changed"):
+			entries[i].ID.Index++
 		case m.is("log ids are changed"):
 			results[i].LogID.Index++
 		case m.is("entries are kept"):
@@ -74,6 +74,13 @@ func (m *toyMachine) Apply(entries []codec.Entry, results []contract.Result) err
 		if m.is("answers share a buffer") {
 			m.buffer = append(m.buffer[:0], answer...)
 			answer = m.buffer
+		}
+		if m.is("calls share a buffer") && i == 0 {
+			m.buffer = append(m.buffer[:0], answer...)
+			answer = m.buffer
+		}
+		if m.is("data is changed") {
+			clear(e.Data)
 		}
 		results[i].Data = answer
 		m.last = e.ID
