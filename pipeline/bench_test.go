@@ -14,7 +14,7 @@ import (
 func BenchmarkBatch(b *testing.B) {
 	for _, entries := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprintf("entries=%d", entries), func(b *testing.B) {
-			in := newTestIntake(b, IntakeConfig{})
+			in := newTestIntake(b, IntakeConfig{FrameBytesMax: 1 << 20}) // room for all in one batch
 			data, results := make([]byte, 128), make([]Result, entries)
 			fn := func(Result, error) {}
 			first := codec.Index(1)
