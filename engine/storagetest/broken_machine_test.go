@@ -21,6 +21,7 @@ var brokenMachines = []struct{ bug, found string }{
 	{"log ids of entries are changed", "apply/entries belong to the caller"},
 	{"log ids are changed", "apply/entries belong to the caller"},
 	{"answers share a buffer", "apply/batches make no difference"},
+	{"answers share a ring of buffers", "apply/a large batch"},
 	{"a batch is cut", "apply/a large batch"},
 	{"capturing clears", "snapshot/changes nothing"},
 	{"what is captured goes on", "snapshot/holds exactly what was captured"},

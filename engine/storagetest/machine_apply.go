@@ -66,6 +66,18 @@ var applyCases = []machineCase{
 		l := s.instance()
 		l.apply(1000)
 		l.check()
+		// A pool of buffers for results may suffice only for small batches.
+		const largest = 4096 // that a node passes to Apply
+		l.apply(largest)
+		small := s.instance()
+		for small.n < l.n {
+			small.apply(min(commands, l.n-small.n))
+		}
+		for i, want := range small.answers {
+			if l.answers[i] != want {
+				s.Fatalf("command %d got the answer %.80q in a large batch, and %.80q in a small one", i, l.answers[i], want)
+			}
+		}
 	}},
 }
 

@@ -23,6 +23,7 @@ type toyMachine struct {
 	last    codec.LogID
 	raw     [][]byte
 	buffer  []byte
+	ring    [2048][]byte
 	shared  *toySource
 	restore int
 	disk    *toyMachineDisk
@@ -78,6 +79,11 @@ func (m *toyMachine) Apply(entries []codec.Entry, results []contract.Result) err
 		if m.is("calls share a buffer") && i == 0 {
 			m.buffer = append(m.buffer[:0], answer...)
 			answer = m.buffer
+		}
+		if m.is("answers share a ring of buffers") {
+			slot := &m.ring[m.count%len(m.ring)]
+			*slot = append((*slot)[:0], answer...)
+			answer = *slot
 		}
 		if m.is("data is changed") {
 			clear(e.Data)
