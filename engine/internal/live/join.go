@@ -142,12 +142,15 @@ func (o *Owner) answer(ctx context.Context, from codec.Handshake, request []byte
 
 // answerRequest answers a new node. It returns false if it can't.
 func (srv *Server) answerRequest(ctx context.Context, from codec.Handshake, q, answer *join.Message) bool {
-	switch {
+	switch now := srv.Status(); {
+	case len(srv.Config.Join.Entries) == 0 && now.Has(from.From):
+		// The program has added it, so there is nothing to refuse.
+		answer.Member = &join.Member{Leader: now.Leader, Awaits: "the log of its cluster from the leader"}
 	case len(srv.Config.Join.Entries) == 0:
 		answer.Member = &join.Member{
 			Refused: fmt.Sprintf("node %d does not accept new nodes, because its Config.Join is not set", srv.Config.Node),
 		}
-	case srv.Status().Membership != nil:
+	case now.Membership != nil:
 		answer.Member = srv.admit(ctx, &from, q)
 		answer.Member.Cluster = srv.Status().Cluster
 	default:

@@ -436,6 +436,21 @@ func TestJoinSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
+// TestLeaderWithoutJoinRefusesNoMember: the learner asks before its log arrives, which a wrong
+// address ensures here.
+func TestLeaderWithoutJoinRefusesNoMember(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		j := newJoining(t, 3, 0)
+		j.adjust = func(i int, cfg *engine.Config) {
+			cfg.NodeID, cfg.Join = engine.NodeID(i+1), j.listen[:i]
+		}
+		j.found(0)
+		j.change(engine.AddLearner(engine.Node{ID: 2, Address: j.listen[2]}))
+		j.start(1)
+		j.says(1, "the log of its cluster from the leader")
+	})
+}
+
 // TestJoinAfterAddressIsCorrected: nodes that were given the same address form no cluster, or join
 // none, until it is corrected. Each one says so.
 func TestJoinAfterAddressIsCorrected(t *testing.T) {
