@@ -28,6 +28,14 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+func TestTokenAsSavedInAFile(t *testing.T) {
+	for _, saved := range []string{token + "\r\n", "\n " + token, "\ufeff" + token} {
+		if t.Setenv("MILLRACE_TOKEN", saved); credential() != "Bearer "+token {
+			t.Errorf("%q gives %q", saved, credential())
+		}
+	}
+}
+
 // basePort returns the port before eight free ones. No process may start while they are probed: it
 // would briefly inherit the sockets, and a host could then not listen there.
 func basePort(t *testing.T) int {

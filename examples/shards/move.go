@@ -97,7 +97,11 @@ func (s *store) invite(ctx context.Context, host engine.NodeID, group engine.Gro
 
 // credential proves that a request is from a host. An invitation can add a voter, so it needs the
 // operators' token, if there is one.
-func credential() string { return strings.TrimSpace("Bearer " + os.Getenv("MILLRACE_TOKEN")) }
+// Like engine/admin, it ignores white space and a byte order mark.
+func credential() string {
+	token := strings.TrimSpace(strings.TrimPrefix(os.Getenv("MILLRACE_TOKEN"), "\ufeff"))
+	return strings.TrimSpace("Bearer " + token)
+}
 
 // receive answers [store.invite].
 func (s *store) receive(w http.ResponseWriter, r *http.Request) {
