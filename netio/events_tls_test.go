@@ -229,7 +229,7 @@ func TestDamagedRecordEndsOnlyItsConnection(t *testing.T) {
 		good, damaged := p.seal(wire(heartbeat(2, n))), p.seal(wire(heartbeat(2, 8)))
 		damaged[len(damaged)/2] ^= 1
 		write(t, p.raw, slices.Concat(good, damaged, p.seal(wire(heartbeat(2, 9)))))
-		if _, err := p.Read(make([]byte, 1)); !trust.IsAlert(err) {
+		if _, err := readPastReceipts(p); !trust.IsAlert(err) {
 			t.Errorf("got %v, want an alert", err)
 		}
 		wantEnd(t, p.raw)
