@@ -14,7 +14,7 @@ import (
 //     election timeouts. Otherwise it would give up before the grants arrive, or campaign against a
 //     rival that is still waiting for a disk. That ends once a leader has committed an entry.
 //   - The winner of a slow campaign waits as long again for the first answers of a quorum. So
-//     does one whose previous leadership has ended before they came.
+//     does one whose previous leadership has ended before they came. That ends with its first commit.
 //
 // Neither changes a lease. That begins with an answered message, and lasts no longer than before.
 
@@ -58,6 +58,11 @@ func (c *Core) noteLateAnswer(m *codec.Message) {
 	if e := &c.election; m.Vote.Leader.Node == c.cfg.Node && m.Stamp > 0 {
 		e.answerTook = max(e.answerTook, c.slowPart(time.Duration(c.now-Instant(m.Stamp))))
 	}
+}
+
+// endSlowStart ends a leader's longer wait for its first answers, which have come.
+func (c *Core) endSlowStart() {
+	c.lead.quorumDue = min(c.lead.quorumDue, c.now.Add(c.cfg.ElectionTimeoutMin))
 }
 
 // leaderHasCommitted reports whether the leader that this node follows is known to have committed

@@ -75,6 +75,24 @@ func TestFirstQuorumCheckWaitsAsLongAsTheCampaignTook(t *testing.T) {
 	}
 }
 
+// A winner that is cut off after its first commit steps down as soon as any other leader.
+func TestFirstCommitEndsTheLongerWait(t *testing.T) {
+	l := openOf(t, 1, several, codec.Vote{})
+	vote := l.campaign()
+	l.now = l.now.Add(3 * testTimeout)
+	l.grant(2, vote)
+	l.flush()
+	l.hbReply(2, codec.StatusOK)
+	l.ack(2, codec.StatusOK, l.last())
+	want(t, "commit", l.c.commit, l.last().Index)
+	committed := l.now
+	for l.c.role == Leader {
+		l.now = l.flush().Deadline
+		l.step(Input{Kind: InputTick})
+	}
+	want(t, "time as leader after the commit", time.Duration(l.now-committed), testTimeout)
+}
+
 // A disk that hung once must not delay the next attempt by as long as it hung, and nothing of that
 // may remain once a leader has committed.
 func TestHungDiskLengthensTimeoutsOnlyALittle(t *testing.T) {

@@ -157,6 +157,9 @@ func (k *checker) stall(n *node) {
 // quorum checks that a leader steps down if no write quorum has answered for the length of a lease.
 func (k *checker) quorum(n *node, have *seen) {
 	l := &have.lead
+	if n.status.Established { // which ends a longer wait for the first answers
+		l.quorumDue = min(l.quorumDue, n.now.Add(k.s.shape.timeout))
+	}
 	if n.now < max(l.quorumDue, l.grace) {
 		return
 	}
