@@ -113,7 +113,10 @@ func (k *checker) excuse(p Promise, nodes []*node, forgot func(*node) bool) bool
 
 func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
 	forgot := func(n *node) bool { return n.forgotEntry(e) }
-	if slices.ContainsFunc(nodes, forgot) && !k.hasVoterWith(e) {
+	// A witness can't give the entry back. Its report only stops elections until an operator gives in.
+	gaveUp := slices.ContainsFunc(nodes, func(n *node) bool { return forgot(n) && n.acceptsLoss })
+	counts := func(n *node) bool { return !n.witness || !gaveUp }
+	if slices.ContainsFunc(nodes, forgot) && !k.hasVoterWith(e, counts) {
 		k.s.tracef("entry %v is excused, since all voters that had it have lost it", e.id)
 		k.excused[PromiseEntry] = 1
 		return true
@@ -121,12 +124,12 @@ func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
 	return k.excuse(PromiseEntry, nodes, forgot)
 }
 
-// hasVoterWith reports whether any voter has an entry on its disk. If not, nobody can bring it
-// back. A node counts if it takes itself for a voter, or has yet to learn that it is one.
-func (k *checker) hasVoterWith(e ghostEntry) bool {
+// hasVoterWith reports whether a voter that counts has an entry on its disk. If not, nobody can
+// bring it back. A node is a voter if it takes itself for one, or has yet to learn that it is one.
+func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
 		have := k.seen[n.id] // nil before its first start
-		if have == nil || !n.ghost.disk.contains(e) {
+		if have == nil || !counts(n) || !n.ghost.disk.contains(e) {
 			return false
 		}
 		isVoterIn := func(m *codec.Membership) bool { return m != nil && m.IsVoter(n.id) }

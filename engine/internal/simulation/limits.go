@@ -168,7 +168,7 @@ func (s *run) liftFloors() (lifted bool) {
 		lift := replica.LiftFloor{Caller: n.ask(func(contract.Result, error) {})}
 		n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, lift) })
 		s.counts[CountLifts]++
-		lifted = true
+		n.acceptsLoss, lifted = true, true
 	}
 	return lifted
 }

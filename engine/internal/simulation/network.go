@@ -123,7 +123,7 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	w.s.note(12, uint64(n.id), uint64(p.Node), uint64(lane), hashBytes(b))
 	if w.s.opts.Trace != nil {
 		m := &p.Message
-		w.s.tracef("%d -> %d %v%s %v vote %v log %v commit %d stream %d stamp %d frame %d+%d", n.id, p.Node, m.Kind, flagsOf(m), m.Status,
+		n.s.tracef("%d -> %d %v%s %v vote %v log %v commit %d stream %d stamp %d frame %d+%d", n.id, p.Node, m.Kind, flagsOf(m), m.Status,
 			m.Vote, m.Log, m.Commit, m.Stream, m.Stamp, p.Frame.Meta().First, p.Frame.Meta().Count)
 	}
 	l, f := w.link(n.id, p.Node), &w.s.faults
