@@ -175,7 +175,9 @@ func (h *history) wrote(w *codec.LogWrite, meta *codec.FrameMeta, received codec
 	}
 	if !w.Frame.IsZero() {
 		sum := w.Frame.Checksum()
-		if !received.IsZero() && len(received.Bytes()) != len(w.Frame.Bytes()) {
+		// A leader may write a frame of its own in the step in which it refuses another leader's.
+		isReceived := !received.IsZero() && received.Meta().Leader == meta.Leader
+		if isReceived && len(received.Bytes()) != len(w.Frame.Bytes()) {
 			// Only the part of the frame that this log lacked was written. Its checksum is not
 			// that of the leader's frame, so it counts as unknown.
 			sum = 0

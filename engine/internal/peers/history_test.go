@@ -65,3 +65,51 @@ func TestLogBeginsWithOwnSnapshot(t *testing.T) {
 		t.Errorf("digest %d from %d, want %+v", h.offset, h.origin, saved)
 	}
 }
+
+// emptyHistory returns the history of a member without a log.
+func emptyHistory(t *testing.T) history {
+	cfg := consensus.Config{Node: 1, Group: 1, ElectionTimeoutMin: 2, ElectionTimeoutMax: 3, HeartbeatInterval: 1, WindowBytesMax: 1, WindowFramesMax: 1}
+	core, err := consensus.New(cfg, codec.LogState{}, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return newHistory(core, false, &codec.LogState{})
+}
+
+// TestOnlyAPartOfAReceivedFrameLosesTheDigests: a leader may write its own frame in the step in
+// which it refuses that of a deposed one.
+func TestOnlyAPartOfAReceivedFrameLosesTheDigests(t *testing.T) {
+	t.Parallel()
+	seal := func(leader codec.LeaderID, data string) codec.Frame {
+		meta := codec.FrameMeta{Group: 1, Leader: leader, First: 1, Count: 1, Kind: codec.EntryNormal}
+		f, err := codec.SealFrame(codec.AppendEntry(make([]byte, codec.FrameHeaderSize), []byte(data)), meta, codec.CompressionNone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return f
+	}
+	own, deposed := codec.LeaderID{Term: 3, Node: 1}, codec.LeaderID{Term: 2, Node: 2}
+	for sender, want := range map[codec.LeaderID]bool{deposed: true, own: false} {
+		h, written := emptyHistory(t), seal(own, "a")
+		meta := written.Meta()
+		if h.wrote(&codec.LogWrite{Frame: written}, &meta, seal(sender, "longer")); h.hasDigests() != want {
+			t.Errorf("beside a frame of %v, the log has digests: %v, want %v", sender, h.hasDigests(), want)
+		}
+	}
+}
+
+// TestInventedDigestsAreNotCompared: a leader loses its digests twice. A follower that still has the
+// first would take an equal log for a diverged one.
+func TestInventedDigestsAreNotCompared(t *testing.T) {
+	t.Parallel()
+	table := Table{history: emptyHistory(t)}
+	table.core = table.history.core
+	invent := func(last codec.Index) uint64 {
+		table.history.reset(codec.LogID{Leader: codec.LeaderID{Term: 3, Node: 1}, Index: last}, codec.Past{})
+		table.inventDigest()
+		return table.history.origin
+	}
+	if first, second := invent(403), invent(448); first == second {
+		t.Errorf("both have the origin %d", first)
+	}
+}

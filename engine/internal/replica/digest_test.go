@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -101,3 +102,19 @@ func withoutDigests(state *codec.LogState) { clear(state.Checksums) }
 
 // knowsDigest reports whether a member knows the digest of its newest entry.
 func (m *member) knowsDigest() bool { return m.DigestAt(m.Status().LastLog.Index).Origin != 0 }
+
+// TestFollowerAsksForADigest: it has missed the one that began its stream, and the leader sends no
+// other by itself.
+func TestFollowerAsksForADigest(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.submitEach(leader, "a")
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		return p.Node == follower.id && p.Message.Kind == codec.MessageAppend && control.Is(&p.Message)
+	}
+	follower.restart(withoutDigests)
+	g.pass(timeout)
+	g.submitEach(leader, "b", "c")
+	if !follower.knowsDigest() || g.sameDigests(leader, follower) == 0 {
+		t.Error("the follower has no digest, so it can't tell another log under the same log IDs")
+	}
+}

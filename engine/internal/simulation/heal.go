@@ -96,10 +96,32 @@ func (s *run) recover() {
 	}
 	s.awaitMemberData()
 	s.await("equal logs after fresh writes", func() bool { return s.settled() && !s.workload.pending() })
+	s.checkDigests()
 	s.awaitSameVersion()
 	s.closeWithSessions()
 	s.hangHealthyLeader()
 	s.restartWithSlowState()
+}
+
+// checkDigests checks that the members of a healthy group could tell if their logs differed.
+func (s *run) checkDigests() {
+	if s.over() {
+		return
+	}
+	l := s.leader()
+	last := l.status.LastLog.Index
+	want := l.member.DigestAt(last)
+	for _, n := range s.nodes {
+		if n == l || !s.member(n) || n.witness || !n.up || s.over() {
+			continue
+		}
+		// A leader takes no digest from a learner, and a learner gives up none that covers the whole log.
+		got := n.member.DigestAt(last)
+		isBetter := got.Origin == 1 && want.Origin > 1 && !l.core.Membership().IsVoter(n.id)
+		if !isBetter && (got.Origin == 0 || got != want) {
+			s.violate("node %d has the digest %+v of entry %d, and its leader %+v", n.id, got, last, want)
+		}
+	}
 }
 
 // endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the
