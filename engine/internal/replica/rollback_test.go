@@ -603,3 +603,30 @@ func TestUnconfirmedReportBarsElectionUntilFloorIsLifted(t *testing.T) {
 	m.inbox.Requests = []Request{LiftFloor{&answers{}}}
 	g.until("a leader is elected", hasLeader)
 }
+
+// TestCopyFromBeforeTheFirstLeaderHeedsALongerLog, although nobody can prove the restore (rule 13
+// of package peers).
+func TestCopyFromBeforeTheFirstLeaderHeedsALongerLog(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		return p.Message.Kind == codec.MessageVote && !p.Message.Log.IsZero()
+	}
+	for _, m := range g.members {
+		m.inbox.Requests = []Request{Initialize{Caller: &answers{}, Membership: g.firstMembership()}}
+	}
+	g.pass(2 * timeout)
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == 3 || p.Node == 3 }
+	longer := codec.LogID{Leader: codec.LeaderID{Term: 5, Node: 3}, Index: 4}
+	for _, id := range []codec.NodeID{1, 2} {
+		m := g.members[id]
+		m.restart(func(*codec.LogState) {})
+		m.receiveFrom(3, control.Hello{Epoch: m.metadata.Epoch(3), LastLog: longer})
+	}
+	for range 40 {
+		if g.pass(timeout / 10); g.firstTwoLed() {
+			t.Fatalf("a node leads without %v", longer)
+		}
+	}
+	g.until("a leader, once node 3 is out of reach", g.firstTwoLed)
+}
