@@ -143,7 +143,7 @@ func (o *Owner) answer(ctx context.Context, from codec.Handshake, request []byte
 // answerRequest answers a new node. It returns false if it can't.
 func (srv *Server) answerRequest(ctx context.Context, from codec.Handshake, q, answer *join.Message) bool {
 	switch now := srv.Status(); {
-	case len(srv.Config.Join.Entries) == 0 && now.Has(from.From):
+	case len(srv.Config.Join.Entries) == 0 && isMember(now.Membership, &from):
 		// The program has added it, so there is nothing to refuse.
 		answer.Member = &join.Member{Leader: now.Leader, Awaits: "the log of its cluster from the leader"}
 	case len(srv.Config.Join.Entries) == 0:
@@ -159,6 +159,15 @@ func (srv *Server) answerRequest(ctx context.Context, from codec.Handshake, q, a
 		}
 	}
 	return true
+}
+
+// isMember reports whether a membership, which may be nil, has a node with its present disk.
+func isMember(m *codec.Membership, node *codec.Handshake) bool {
+	if m == nil {
+		return false
+	}
+	n, member := m.Node(node.From)
+	return member && (n.Incarnation.IsZero() || n.Incarnation == node.Incarnation)
 }
 
 // admit adds a node to the cluster if this one leads it. A repeated request has no further effect.
