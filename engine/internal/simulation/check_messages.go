@@ -150,8 +150,9 @@ func (k *checker) message(n *node, have *seen) {
 	if moved && !st.Vote.Committed && n.in.Kind != consensus.InputWentBack {
 		have.leaseEnd = n.now
 	}
-	// A learner that adopts the vote in a refusal has granted nothing, and may try again.
-	adopted := ordered && m.Kind == codec.MessageVoteReply
+	// A learner that adopts the vote in a refusal, or in the reports after its restore, has granted
+	// nothing, and may try again.
+	adopted := ordered && m.Kind == codec.MessageVoteReply || n.in.Kind == consensus.InputWentBack
 	have.learnerMayCampaign = have.learnerMayCampaign && (!moved || adopted || st.Vote.Leader.Node == n.id)
 	if have.role == consensus.Leader && st.Vote.Leader.Node == n.id && !st.Vote.Committed {
 		n.transferred = st.Vote.Leader // to get above a learner's vote; the other nodes' leases don't block it

@@ -42,7 +42,17 @@ type lapse struct {
 	faults int
 	// hindered is set once another node is known to have been out of reach since.
 	hindered bool
+	// givenUp is the highest floor that an operator has lifted since.
+	givenUp codec.LogID
 }
+
+func (l *lapse) noteLift(floor codec.LogID) {
+	if floor.Compare(l.givenUp) > 0 {
+		l.givenUp = floor
+	}
+}
+
+func (l lapse) took(e ghostEntry) bool { return l.before.contains(e) && !l.after.contains(e) }
 
 // restoreWithLoss is [host.restoreImage] for a disk whose loss the other nodes may not make up for.
 func (h *host) restoreWithLoss() {
@@ -77,7 +87,7 @@ func (n *node) noteHindrances() {
 
 // forgotEntry reports whether a restore has taken an entry from the node.
 func (n *node) forgotEntry(e ghostEntry) bool {
-	return slices.ContainsFunc(n.lapses, func(l lapse) bool { return l.before.contains(e) && !l.after.contains(e) })
+	return slices.ContainsFunc(n.lapses, func(l lapse) bool { return l.took(e) })
 }
 
 // forgotVote reports whether a restore has taken the node back to before a vote that it may have
@@ -111,11 +121,15 @@ func (k *checker) excuse(p Promise, nodes []*node, forgot func(*node) bool) bool
 	return true
 }
 
-func (k *checker) excusesEntry(nodes []*node, e ghostEntry) bool {
+// excusesEntry reports whether one of some nodes may have lost an entry. electors are those that have
+// voted for a log without it.
+func (k *checker) excusesEntry(nodes, electors []*node, e ghostEntry) bool {
 	forgot := func(n *node) bool { return n.forgotEntry(e) }
-	// A witness can't give the entry back. Its report only stops elections until an operator gives in.
-	gaveUp := slices.ContainsFunc(nodes, func(n *node) bool { return forgot(n) && n.acceptsLoss })
-	counts := func(n *node) bool { return !n.witness || !gaveUp }
+	// A witness can't give the entry back. It only stops elections until an operator gives the entry up.
+	isGivenUp := slices.ContainsFunc(nodes, func(n *node) bool {
+		return slices.ContainsFunc(n.lapses, func(l lapse) bool { return l.took(e) && e.id.Compare(l.givenUp) <= 0 })
+	})
+	counts := func(n *node) bool { return !n.witness || !isGivenUp || slices.Contains(electors, n) }
 	if slices.ContainsFunc(nodes, forgot) && !k.hasVoterWith(e, counts) {
 		k.s.tracef("entry %v is excused, since all voters that had it have lost it", e.id)
 		k.excused[PromiseEntry] = 1
@@ -153,7 +167,7 @@ func (k *checker) excusesLogID(n *node, leadership codec.LeaderID) bool {
 // have a node in common, which must have forgotten the first entry, or the vote for one of the two
 // leaders.
 func (k *checker) excusesReplacement(old ghostEntry, by codec.LeaderID) bool {
-	return k.excusesEntry(k.s.nodes, old) || k.excusesVote(k.s.nodes, max(old.id.Leader.Term, by.Term))
+	return k.excusesEntry(k.s.nodes, nil, old) || k.excusesVote(k.s.nodes, max(old.id.Leader.Term, by.Term))
 }
 
 // mayLack reports whether a leader may lack a committed entry: one of its voters has forgotten the
@@ -172,7 +186,7 @@ func (k *checker) mayLack(l *node, h *history, e ghostEntry) bool {
 		return k.excusesVote(voters, l.status.Vote.Leader.Term) ||
 			(elected.Leader.Compare(e.id.Leader) > 0 && k.excusesVote(k.votersOf(elected.Leader), elected.Leader.Term))
 	}
-	if !k.excusesEntry(voters, e) && !forgotVote() {
+	if !k.excusesEntry(voters, voters, e) && !forgotVote() {
 		return false
 	}
 	k.branch(h, commonPrefix(h.committed, l.ghost.mem.entries))

@@ -168,7 +168,10 @@ func (s *run) liftFloors() (lifted bool) {
 		lift := replica.LiftFloor{Caller: n.ask(func(contract.Result, error) {})}
 		n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, lift) })
 		s.counts[CountLifts]++
-		n.acceptsLoss, lifted = true, true
+		for i := range n.lapses {
+			n.lapses[i].noteLift(n.member.PublishedStatus().Floor.Entry)
+		}
+		lifted = true
 	}
 	return lifted
 }

@@ -130,7 +130,6 @@ type biography struct {
 	wiped          bool           // returned with an empty disk, and must be refused
 	rolledBack     bool           // was restored from an older copy of its disk
 	informed       bool           // was told so by a peer
-	acceptsLoss    bool           // an operator has lifted its floor
 	refused        bool           // a peer reported that its log diverged
 
 	// highestLevel is the highest level of all lives. No later life has a level below
