@@ -118,3 +118,26 @@ func TestFollowerAsksForADigest(t *testing.T) {
 		t.Error("the follower has no digest, so it can't tell another log under the same log IDs")
 	}
 }
+
+// TestDigestOfANewLeaderIsAdoptedBeforeItsAppend: it came before the follower knew of it. One
+// that is asked for later could be of a later entry, and hide a difference before that.
+func TestDigestOfANewLeaderIsAdoptedBeforeItsAppend(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.submitEach(leader, "a")
+	shared := leader.Status().LastLog
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == follower.id || p.Node == follower.id }
+	follower.restart(withoutDigests)
+	g.pass(5 * timeout)
+	next := g.members[6-leader.id-follower.id]
+	vote := codec.Vote{Leader: codec.LeaderID{Term: follower.Status().Vote.Leader.Term + 9, Node: next.id}, Committed: true}
+	follower.tell(next, shared, false)
+	if follower.round(); follower.knowsDigest() {
+		t.Fatal("the follower takes a digest from a node that it doesn't follow")
+	}
+	follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: next.id, Message: codec.Message{
+		Kind: codec.MessageAppend, Group: 1, Vote: vote, Log: shared, Stream: 1,
+	}})
+	if follower.round(); follower.DigestAt(shared.Index) != leader.DigestAt(shared.Index) {
+		t.Error("the follower has not adopted its leader's digest")
+	}
+}
