@@ -46,8 +46,9 @@ type node struct {
 	switches        consensus.Switches
 	program         program
 	snaps           snapshotFiles
-	snapshotDamaged bool     // its newest snapshot was damaged
-	database        database // of its state machine, if that is on disk
+	snapshotDamaged bool        // its newest snapshot was damaged
+	flippedSnapshot codec.Index // the end of the last one in which a bit has flipped
+	database        database    // of its state machine, if that is on disk
 	late            late
 	applySpent      time.Duration     // by its state machine, which is the applier's clock
 	waitingSince    consensus.Instant // when its log last made progress or was idle

@@ -277,7 +277,9 @@ func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
 	// one.
 	log := n.ghost.disk.entries
 	superseded := n.snaps.durable == 1 && base.ID.IsZero() && len(log) > 1 && log[0].id.Leader.IsZero()
-	if have.Index < n.snaps.durable && !n.snapshotDamaged && !freed && !superseded {
+	// A state machine on disk starts without reading its snapshot, so damage can show in a later life.
+	damaged := n.snapshotDamaged || n.flippedSnapshot == n.snaps.durable
+	if have.Index < n.snaps.durable && !damaged && !freed && !superseded {
 		n.s.violate("node %d finds a snapshot up to %v, one up to %d was durable", n.id, have, n.snaps.durable)
 	}
 	n.snapshotDamaged = n.snapshotDamaged && (from.Base.ID.Index < base.ID.Index || n.isAheadOfLog(from))
@@ -310,7 +312,7 @@ func (n *node) rotSnapshot(r *rand.Rand) bool {
 	for i := len(names) - 1; i >= 0; i-- {
 		name := path.Join(n.snaps.folder(), names[i])
 		if stat, err := n.disk.mem.Stat(name); err == nil && stat.Size == info.Size && path.Ext(name) == ".snapshot" {
-			n.snapshotDamaged = true
+			n.snapshotDamaged, n.flippedSnapshot = true, info.Base.ID.Index
 			n.s.rots(info.Base.ID)
 			n.s.tracef("a bit of the snapshot %s of node %d flips", name, n.id)
 			return n.disk.mem.Flip(name, r.Int64N(stat.Size), 1<<r.IntN(8)) == nil
