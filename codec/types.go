@@ -66,6 +66,14 @@ func (l LogID) Compare(o LogID) int {
 	return cmp.Compare(l.Index, o.Index)
 }
 
+// MaxLogID returns the greater of two log IDs.
+func MaxLogID(a, b LogID) LogID {
+	if a.Compare(b) < 0 {
+		return b
+	}
+	return a
+}
+
 // IsZero reports whether l is the zero value.
 func (l LogID) IsZero() bool { return l == LogID{} }
 

@@ -81,9 +81,8 @@ func (r *Registry) Leave(group codec.GroupID, state *codec.LogState, done func(e
 		removals += state.Removed.Lives
 		// The group may be removed again before it has caught up. The floor of the earlier removal
 		// is then beyond this log, and must not be lowered.
-		if former, _ := m.former(state); former.Compare(last) > 0 {
-			last = former
-		}
+		former, _ := m.former(state)
+		last = codec.MaxLogID(last, former)
 	}
 	m.write(r.self, &removalRecord{
 		removals:  uint64(uint16(removals)),

@@ -34,7 +34,7 @@ func (t *Table) askIfAbandoned() {
 	t.disk.compareAt = now.Add(t.cfg.HeartbeatInterval)
 	entry := t.lastCommitted()
 	for _, p := range t.peers {
-		isLonger := later(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0
+		isLonger := codec.MaxLogID(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0
 		if isLonger && !t.abandoned(p) {
 			// A witness has no digests, and only a digest shows other entries under the same log
 			// ID.

@@ -46,12 +46,6 @@ type lapse struct {
 	givenUp codec.LogID
 }
 
-func (l *lapse) noteLift(floor codec.LogID) {
-	if floor.Compare(l.givenUp) > 0 {
-		l.givenUp = floor
-	}
-}
-
 func (l lapse) took(e ghostEntry) bool { return l.before.contains(e) && !l.after.contains(e) }
 
 // restoreWithLoss is [host.restoreImage] for a disk whose loss the other nodes may not make up for.

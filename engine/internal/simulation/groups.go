@@ -180,9 +180,7 @@ func (n *node) comeBack() bool {
 	}
 	before := n.ghost.mem
 	n.tombstone = &codec.Removal{Vote: before.vote, Lives: lives}
-	if last := before.last(); last.Compare(n.former) > 0 {
-		n.former = last
-	}
+	n.former = codec.MaxLogID(n.former, before.last())
 	n.lostLog, n.leftBy = &before, n.s.check.newestID()
 	n.ghost = ghost{mem: ghostLog{vote: before.vote}, disk: ghostLog{vote: before.vote}}
 	n.gone, n.removal, n.removed = false, 0, false

@@ -168,8 +168,8 @@ func (s *run) liftFloors() (lifted bool) {
 		lift := replica.LiftFloor{Caller: n.ask(func(contract.Result, error) {})}
 		n.post(func(m *replica.Inbox) { m.Requests = append(m.Requests, lift) })
 		s.counts[CountLifts]++
-		for i := range n.lapses {
-			n.lapses[i].noteLift(n.member.PublishedStatus().Floor.Entry)
+		for i, l := range n.lapses {
+			n.lapses[i].givenUp = codec.MaxLogID(l.givenUp, n.member.PublishedStatus().Floor.Entry)
 		}
 		lifted = true
 	}

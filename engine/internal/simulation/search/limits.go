@@ -45,9 +45,9 @@ func (r *run) limit() limit {
 	for i := range r.size() {
 		n := r.node(i)
 		last := r.logs.last(n.log)
-		ofAny = later(ofAny, last)
+		ofAny = codec.MaxLogID(ofAny, last)
 		if n.log != 0 && idOf(i) != r.cluster.witness && r.logs.membership(n.log).membership.IsVoter(idOf(i)) {
-			best = later(best, last)
+			best = codec.MaxLogID(best, last)
 		}
 		floorLost = floorLost || r.waitsForLostEntry(i)
 		floorDiverged = floorDiverged || r.waitsForDivergedLog(i)
@@ -98,13 +98,6 @@ func (r *run) waitsForDivergedLog(i int) bool {
 		}
 	}
 	return false
-}
-
-func later(a, b codec.LogID) codec.LogID {
-	if a.Compare(b) < 0 {
-		return b
-	}
-	return a
 }
 
 // canFollow reports whether node i can take the log of another. It can't if a log ID stands for
@@ -163,7 +156,7 @@ func (r *run) canDoWithout(down codec.NodeID) bool {
 			return false
 		}
 		if helps(idOf(i)) && idOf(i) != r.cluster.witness {
-			best = later(best, r.logs.last(log))
+			best = codec.MaxLogID(best, r.logs.last(log))
 		}
 	}
 	if best.IsZero() { // only the missing node was initialized

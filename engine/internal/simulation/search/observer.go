@@ -71,7 +71,7 @@ func (o *observer) begin() {
 
 // floor returns the entry that the node waits for, zero for none.
 func (o *observer) floor() codec.LogID {
-	if floor := later(o.floors[0], o.floors[1]); floor.Compare(o.status.LastLog) > 0 {
+	if floor := codec.MaxLogID(o.floors[0], o.floors[1]); floor.Compare(o.status.LastLog) > 0 {
 		return floor
 	}
 	return codec.LogID{}
