@@ -180,7 +180,7 @@ func (srv *Server) admit(ctx context.Context, from *codec.Handshake, q *join.Mes
 	n, member := now.Membership.Node(from.From)
 	var edit Edit
 	switch {
-	case member && !n.Incarnation.IsZero() && n.Incarnation != from.Incarnation:
+	case member && !isMember(now.Membership, from):
 		return &join.Member{Refused: fmt.Sprintf("node %d is a member with another data directory: "+
 			"restore that, or open this one under a different Config.NodeID, or under none", from.From)}
 	case member && (n.Address == from.Address || !q.State.Added):
