@@ -35,6 +35,7 @@ type nodeImage struct {
 	database        database
 	kept            codec.Index
 	snapshotDamaged bool
+	flippedSnapshot codec.Index
 	losses          losses
 	voteAtStart     codec.Vote
 	life            uint32 // number of the life in which it was taken, as the node counts them
@@ -63,7 +64,7 @@ func (h *host) imageOf(how closing) *image {
 		if !n.gone {
 			life = n.metadata.Epoch(n.id).Number
 		}
-		x.nodes = append(x.nodes, nodeImage{n.ghost.clone(), n.database.clone(), n.snaps.durable, n.snapshotDamaged, n.losses, n.voteAtStart, life, n.gone, n.removed, n.tombstone})
+		x.nodes = append(x.nodes, nodeImage{n.ghost.clone(), n.database.clone(), n.snaps.durable, n.snapshotDamaged, n.flippedSnapshot, n.losses, n.voteAtStart, life, n.gone, n.removed, n.tombstone})
 	}
 	return x
 }
@@ -109,6 +110,7 @@ func (h *host) restoreImage() {
 		n.s.tracef("the disk of node %d is restored from %v to %v", n.id, promised.last(), o.ghost.mem.last())
 		n.lostLog, n.leftBy, n.ghost = &promised, codec.LogID{}, o.ghost.clone()
 		n.losses, n.voteAtStart, n.snaps.durable, n.snapshotDamaged = o.losses, o.voteAtStart, o.kept, o.snapshotDamaged
+		n.flippedSnapshot = o.flippedSnapshot
 		n.database, n.rolledBack, n.informed = o.database.clone(), true, false
 		n.lossesWhileClosed = lostNothing
 		delete(n.s.check.seen, n.id)

@@ -47,7 +47,7 @@ type node struct {
 	program         program
 	snaps           snapshotFiles
 	snapshotDamaged bool        // its newest snapshot was damaged
-	flippedSnapshot codec.Index // the end of the last one in which a bit has flipped
+	flippedSnapshot codec.Index // the end of one in which a bit has flipped, until a start finds another
 	database        database    // of its state machine, if that is on disk
 	late            late
 	applySpent      time.Duration     // by its state machine, which is the applier's clock

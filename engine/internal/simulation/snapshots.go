@@ -278,7 +278,10 @@ func (n *node) checkPicked(from *snapshots.StartPoint, base codec.LogBase) {
 	log := n.ghost.disk.entries
 	superseded := n.snaps.durable == 1 && base.ID.IsZero() && len(log) > 1 && log[0].id.Leader.IsZero()
 	// A state machine on disk starts without reading its snapshot, so damage can show in a later life.
-	damaged := n.snapshotDamaged || n.flippedSnapshot == n.snaps.durable
+	damaged := n.snapshotDamaged || n.s.opts.OnDisk && n.flippedSnapshot == n.snaps.durable
+	if have.Index != n.flippedSnapshot {
+		n.flippedSnapshot = 0 // it was set aside or replaced
+	}
 	if have.Index < n.snaps.durable && !damaged && !freed && !superseded {
 		n.s.violate("node %d finds a snapshot up to %v, one up to %d was durable", n.id, have, n.snaps.durable)
 	}
