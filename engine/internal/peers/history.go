@@ -51,6 +51,9 @@ const (
 // isKnown reports whether a digest says anything about a log.
 func isKnown(d control.LogDigest) bool { return d.Origin != noOrigin }
 
+// IsFromBeginning reports whether a digest covers the whole log up to its entry.
+func IsFromBeginning(d control.LogDigest) bool { return d.Origin == fromBeginning }
+
 // hasDigests reports whether the digests of this log's frames are known.
 func (h *history) hasDigests() bool { return h.origin != noOrigin }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -117,7 +118,8 @@ func (s *run) checkDigests() {
 		}
 		// A leader takes no digest from a learner, and a learner gives up none that covers the whole log.
 		got := n.member.DigestAt(last)
-		isBetter := got.Origin == 1 && want.Origin > 1 && !l.core.Membership().IsVoter(n.id)
+		isBetter := peers.IsFromBeginning(got) && want.Origin != 0 && !peers.IsFromBeginning(want) &&
+			!l.core.Membership().IsVoter(n.id)
 		if !isBetter && (got.Origin == 0 || got != want) {
 			s.violate("node %d has the digest %+v of entry %d, and its leader %+v", n.id, got, last, want)
 		}
