@@ -141,3 +141,32 @@ func TestDigestOfANewLeaderIsAdoptedBeforeItsAppend(t *testing.T) {
 		t.Error("the follower has not adopted its leader's digest")
 	}
 }
+
+// TestDigestOfARefusedLeaderIsNotAdopted: its vote is above the follower's, but a later leader has
+// committed. With the digest of its other log, the follower would reject that leader.
+func TestDigestOfARefusedLeaderIsNotAdopted(t *testing.T) {
+	g, sound, follower := led(t, 3)
+	stale := g.members[6-sound.id-follower.id]
+	g.submitEach(sound, "a")
+	shared, term := sound.Status().LastLog, sound.Status().Vote.Leader.Term
+	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == follower.id || p.Node == follower.id }
+	follower.restart(withoutDigests)
+	g.pass(5 * timeout)
+	newest := codec.LeaderID{Term: term + 2, Node: sound.id}
+	follower.receiveFrom(sound.id, control.Committed{Entry: codec.LogID{Leader: newest, Index: shared.Index + 1}})
+	follower.round()
+	beginStream := func(from *member, term codec.Term, differs bool) {
+		follower.tell(from, shared, differs)
+		vote := codec.Vote{Leader: codec.LeaderID{Term: term, Node: from.id}, Committed: true}
+		follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: from.id, Message: codec.Message{
+			Kind: codec.MessageAppend, Group: 1, Vote: vote, Log: shared, Stream: 9,
+		}})
+		follower.round()
+	}
+	if beginStream(stale, term+1, true); follower.knowsDigest() {
+		t.Error("the follower takes a digest from a leader that it refuses")
+	}
+	if beginStream(sound, newest.Term, false); follower.divergedFrom(sound) || follower.Status().Leader != sound.id {
+		t.Error("the follower rejects the sound leader")
+	}
+}
