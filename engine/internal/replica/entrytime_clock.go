@@ -213,7 +213,7 @@ func (tk *timekeeper) beginLeadership() {
 // needsPoll reports whether this leader has no idea of the present time, and awaits the voters'
 // clocks.
 func (tk *timekeeper) needsPoll() bool {
-	return !tk.poll.settled && (!tk.checked || tk.expected.millis < clockSetMin)
+	return !tk.poll.settled && (!tk.checked || tk.expected.millis < clockSetMin) && !tk.onlyVoter()
 }
 
 // trust makes the wall clock the expected time, if it is later.

@@ -43,8 +43,12 @@ func (p *clockPoll) open() bool { return len(p.voters) > 0 }
 // majority returns how many voters are a majority, the leader included. The poll must be open.
 func (p *clockPoll) majority() int { return (len(p.voters)+1)/2 + 1 }
 
-// beginPoll opens a poll, if there is another voter.
+// beginPoll opens a poll, if there is another voter. An only voter's poll stays unsettled, since it
+// may get a peer before it has written a time.
 func (tk *timekeeper) beginPoll() {
+	if tk.onlyVoter() {
+		return
+	}
 	r, p := tk.r, &tk.poll
 	p.token = uint64(r.now)
 	p.endsAt = r.now.Add(r.cfg.ElectionTimeoutMin)
@@ -54,10 +58,6 @@ func (tk *timekeeper) beginPoll() {
 		if id := m.Nodes[i].ID; id != r.cfg.Node && m.IsVoter(id) {
 			p.voters = append(p.voters, polledVoter{id: id})
 		}
-	}
-	if !p.open() {
-		tk.endPoll()
-		return
 	}
 	tk.continuePoll()
 }

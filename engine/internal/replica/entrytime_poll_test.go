@@ -49,6 +49,29 @@ func TestOneWrongClockAfterAnOutage(t *testing.T) {
 	}
 }
 
+// TestOnlyVoterThatGetsAPeerAfterAnOutage, while it still reads its log. Its own clock no longer
+// decides, so it must ask.
+func TestOnlyVoterThatGetsAPeerAfterAnOutage(t *testing.T) {
+	g := newTimedGroup(t, 2)
+	leader := g.leader()
+	setVoters := func(ids ...codec.NodeID) {
+		leader.inbox.Requests = []Request{Change{Caller: &answers{}, Edit: func(now *codec.Membership) (Wanted, error) {
+			next := now.Clone()
+			next.Configs = []codec.VoterConfig{codec.MajorityConfig(ids...)}
+			return Wanted{Membership: next}, nil
+		}}}
+		g.until("the change", func() bool { return leader.core.Membership().IsOnlyVoter(leader.id) == (len(ids) == 1) })
+		g.pass(timeout / 2)
+	}
+	setVoters(leader.id)
+	g.offsets, leader.slow = map[codec.NodeID]time.Duration{1: day, 2: day}, true
+	g.restart(1, 2)
+	g.leader()
+	setVoters(1, 2)
+	leader.slow = false
+	g.wantTime(day)
+}
+
 // TestLeaderWithoutAnswers: proposals wait for an election timeout. The time then goes on from the
 // log, and catches up with a later poll.
 func TestLeaderWithoutAnswers(t *testing.T) {
