@@ -162,7 +162,7 @@ const (
 // run asks all addresses until the node belongs to a cluster.
 func (j *Joiner) run(ctx context.Context) {
 	defer close(j.done)
-	told := waitLog{log: j.cfg.Log, began: j.began}
+	told := waitLog{log: j.cfg.Log, began: j.began, reasons: map[string]repetition{}}
 	j.found(ctx)
 	for j.cfg.Shared.enter(ctx) {
 		pause, again := j.rounds(ctx, &told)
@@ -226,31 +226,6 @@ func (j *Joiner) rounds(ctx context.Context, told *waitLog) (pause time.Duration
 		}
 	}
 	return 0, false
-}
-
-// waitLog logs what a node waits for: changes at once, and the same at growing intervals.
-type waitLog struct {
-	log   *slog.Logger
-	began time.Time
-	last  string
-	next  time.Time
-	pause time.Duration
-}
-
-func (w *waitLog) note(waits string, conflict bool) {
-	now := time.Now()
-	if waits == w.last && now.Before(w.next) || waits == "" {
-		return
-	}
-	if waits != w.last {
-		w.pause = 5 * time.Second
-	}
-	w.last, w.next, w.pause = waits, now.Add(w.pause), min(2*w.pause, 10*time.Minute)
-	level, words := slog.LevelInfo, "node is waiting to join a cluster"
-	if conflict {
-		level, words = slog.LevelWarn, "node is waiting for an operator, or for a member of its cluster"
-	}
-	w.log.Log(context.Background(), level, words, "awaits", waits, "waited", now.Sub(w.began).Round(time.Millisecond))
 }
 
 // round is one request to every address.

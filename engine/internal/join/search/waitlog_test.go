@@ -1,0 +1,28 @@
+package search
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestReasonsThatTakeTurnsDoNotFloodTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lines strings.Builder
+		w := waitLog{log: slog.New(slog.NewTextHandler(&lines, nil)), began: time.Now(), reasons: map[string]repetition{}}
+		reasons := []string{"first", "second"}
+		for time.Since(w.began) < time.Minute {
+			for _, reason := range reasons {
+				w.note(reason, true)
+				time.Sleep(250 * time.Millisecond)
+			}
+		}
+		for _, reason := range reasons {
+			if n := strings.Count(lines.String(), "awaits="+reason); n != 4 {
+				t.Errorf("%q is logged %d times in a minute, want 4: at 0, 5, 15 and 35 s", reason, n)
+			}
+		}
+	})
+}
