@@ -38,6 +38,24 @@ func TestIdle(t *testing.T) {
 	want(t, "a peer is being probed", l.c.Idle(), Idle{})
 }
 
+// The new quorums may commit with an acknowledgement that the old ones couldn't use.
+func TestNothingWaitsUnderANewMembership(t *testing.T) {
+	l := leading(t, nil)
+	m := testMembership(one, 3)
+	m.Nodes = append(m.Nodes, codec.Node{ID: 4, Address: "node4"})
+	l.step(Input{Kind: InputChange, Membership: m})
+	l.flush()
+	l.ack(2, codec.StatusOK, l.last())
+	l.ack(3, codec.StatusOK, l.last())
+	l.ack(4, codec.StatusOK, l.last())
+	l.propose(1, 100)
+	want(t, "under a committed membership", l.c.Idle().Flush, true)
+
+	m = testMembership(one, 3)
+	l.step(Input{Kind: InputChange, Membership: m})
+	want(t, "under a new one", l.c.Idle(), Idle{})
+}
+
 // A leader at rest lets answers to its heartbeats wait, except those with news, and one of each peer
 // now and then, by which it measures the round trip.
 func TestLeaderAtRest(t *testing.T) {

@@ -356,6 +356,30 @@ func testJoinBeforeItIsReached(t *testing.T) {
 	}
 }
 
+// TestJoinAtNodesWithoutJoin: they tell a member to wait for its log, and refuse one with
+// another disk.
+func TestJoinAtNodesWithoutJoin(t *testing.T) { testbed.Virtually(t, testJoinAtNodesWithoutJoin) }
+
+func testJoinAtNodesWithoutJoin(t *testing.T) {
+	j := newJoining(t, 2, 0)
+	j.adjust = func(_ int, cfg *engine.Config) { cfg.NodeID, cfg.Join = 1, nil }
+	first := engine.Node{ID: 1, Address: j.start(0).Addr()}
+	if err := j.nodes[0].Initialize(t.Context(), engine.NewMembership(first)); err != nil {
+		t.Fatal(err)
+	}
+	j.adjust = func(_ int, cfg *engine.Config) { cfg.NodeID, cfg.Join = 2, j.listen[:1] }
+	j.start(1)
+	j.says(1, "does not accept new nodes")
+	j.change(engine.AddLearner(engine.Node{ID: 2, Address: loopback.Address(t)}))
+	j.says(1, "the log of its cluster from the leader")
+
+	j.lose(1)
+	j.change(engine.AddLearner(engine.Node{ID: 3, Address: loopback.Address(t), Incarnation: engine.Incarnation{1}}))
+	j.adjust = func(_ int, cfg *engine.Config) { cfg.NodeID, cfg.Join = 3, j.listen[:1] }
+	j.start(1)
+	j.says(1, "does not accept new nodes")
+}
+
 // TestJoinAfterAnotherCluster: a node was added to a cluster that is gone, and received nothing
 // there. The next cluster of that name doesn't say that it was removed.
 func TestJoinAfterAnotherCluster(t *testing.T) { testbed.Virtually(t, testJoinAfterAnotherCluster) }
