@@ -144,7 +144,7 @@ func (f *faults) wipe(r *rand.Rand, n *node) bool {
 	lostLog := n.ghost.disk.clone()
 	n.lostLog, n.ghost = &lostLog, ghost{}
 	n.disk.mem, n.incarnation, n.closing, n.wiped = vfs.NewMem(), codec.Incarnation{}, between, true
-	n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
+	n.loseState()
 	clear(n.known)
 	delete(f.s.check.seen, n.id)
 	n.startLater()

@@ -130,7 +130,7 @@ func (n *node) logOpened(st *codec.LogState) error {
 		return errChecked
 	}
 	if replica.StartsAnew(st) {
-		n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
+		n.loseState()
 	}
 	return nil
 }

@@ -166,8 +166,8 @@ func (k *checker) excusesReplacement(old ghostEntry, by codec.LeaderID) bool {
 
 // mayLack reports whether a leader may lack a committed entry: one of its voters has forgotten the
 // entry, or a node has forgotten a vote and could then acknowledge the entry. That is a vote for
-// this leader, or for the one whose entries made its log the later one. The leader then gets a
-// history of its own.
+// this leader, or for the one whose entries made its log the later one. Or the voters have forgotten
+// what committed the entry. The leader then gets a history of its own.
 func (k *checker) mayLack(l *node, h *history, e ghostEntry) bool {
 	voters := k.votersOf(l.status.Vote.Leader)
 	var elected codec.LogID // the end of its log when it was elected
@@ -180,11 +180,28 @@ func (k *checker) mayLack(l *node, h *history, e ghostEntry) bool {
 		return k.excusesVote(voters, l.status.Vote.Leader.Term) ||
 			(elected.Leader.Compare(e.id.Leader) > 0 && k.excusesVote(k.votersOf(elected.Leader), elected.Leader.Term))
 	}
-	if !k.excusesEntry(voters, voters, e) && !forgotVote() {
+	forgotCommit := func() bool {
+		own, ok := k.committedThrough(h, e)
+		return ok && k.excusesEntry(voters, voters, own)
+	}
+	if !k.excusesEntry(voters, voters, e) && !forgotVote() && !forgotCommit() {
 		return false
 	}
 	k.branch(h, commonPrefix(h.committed, l.ghost.mem.entries))
 	return true
+}
+
+// committedThrough returns the entry with which a later leader has committed e, if that entry was
+// excused and so is in another history. Only that entry kept a rival from winning (Raft 5.4.2).
+func (k *checker) committedThrough(h *history, e ghostEntry) (own ghostEntry, ok bool) {
+	by := h.by[e.id.Index-1]
+	for _, other := range k.histories {
+		i := slices.IndexFunc(other.committed, func(c ghostEntry) bool { return c.id.Leader == by })
+		if i >= 0 && other.committed[i].id.Index > commonPrefix(h.committed, other.committed) {
+			return other.committed[i], true
+		}
+	}
+	return ghostEntry{}, false
 }
 
 // votersOf returns a leader and the nodes that are known to have elected it.

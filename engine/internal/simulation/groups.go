@@ -185,7 +185,7 @@ func (n *node) comeBack() bool {
 	n.ghost = ghost{mem: ghostLog{vote: before.vote}, disk: ghostLog{vote: before.vote}}
 	n.gone, n.removal, n.removed = false, 0, false
 	n.losses, n.voteAtStart = mayHaveLost, before.vote
-	n.snaps.durable, n.snapshotDamaged, n.database = 0, false, database{}
+	n.loseState()
 	n.program.other = false // another node may run that version by now
 	n.host.open(n)
 	return true

@@ -199,8 +199,13 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 // or a newer one, which may be the damaged one, is pending.
 func (k *snapshotFiles) replaces(id codec.LogID) {
 	if newest, ok := k.Store().Newest(); !k.rotten[id] && (!ok || newest.Base.ID == id) {
-		k.n.snapshotDamaged = false
+		k.n.snapshotDamaged, k.n.flippedSnapshot = false, 0
 	}
+}
+
+// loseState records that a node has neither snapshots nor the files of its state machine.
+func (n *node) loseState() {
+	n.snaps.durable, n.snapshotDamaged, n.flippedSnapshot, n.database = 0, false, 0, database{}
 }
 
 // Applied implements [replica.Snapshots].
