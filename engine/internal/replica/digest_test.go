@@ -170,3 +170,26 @@ func TestDigestOfARefusedLeaderIsNotAdopted(t *testing.T) {
 		t.Error("the follower rejects the sound leader")
 	}
 }
+
+// TestDigestOfAnOlderOriginIsCorrected: a snapshot keeps the digest with which it was taken, and the
+// stream of entries may go on after it.
+func TestDigestOfAnOlderOriginIsCorrected(t *testing.T) {
+	g, leader, follower := led(t, 3)
+	g.submitEach(leader, "a")
+	var origins []uint64
+	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
+		if p.Node == follower.id && control.Is(&p.Message) {
+			if m, is := control.Decode(p).(control.Digest); is {
+				origins = append(origins, m.Sum.Origin)
+			}
+		}
+		return false
+	}
+	last := leader.Status().LastLog
+	leader.SendSnapshotDigest(follower.id, last, control.LogDigest{Origin: 42, Digest: 7})
+	leader.Send()
+	g.submitEach(leader, "b")
+	if want := leader.DigestAt(last.Index).Origin; len(origins) < 2 || origins[len(origins)-1] != want {
+		t.Errorf("the follower gets digests of the origins %v, want %d last", origins, want)
+	}
+}
