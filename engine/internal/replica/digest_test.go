@@ -145,6 +145,11 @@ func TestDigestOfANewLeaderIsAdoptedBeforeItsAppend(t *testing.T) {
 // TestDigestOfARefusedLeaderIsNotAdopted: its vote is above the follower's, but a later leader has
 // committed. With the digest of its other log, the follower would reject that leader.
 func TestDigestOfARefusedLeaderIsNotAdopted(t *testing.T) {
+	t.Run("a new one", func(t *testing.T) { testDigestOfARefusedLeader(t, false) })
+	t.Run("one that was followed", func(t *testing.T) { testDigestOfARefusedLeader(t, true) })
+}
+
+func testDigestOfARefusedLeader(t *testing.T, wasFollowed bool) {
 	g, sound, follower := led(t, 3)
 	stale := g.members[6-sound.id-follower.id]
 	g.submitEach(sound, "a")
@@ -152,6 +157,13 @@ func TestDigestOfARefusedLeaderIsNotAdopted(t *testing.T) {
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == follower.id || p.Node == follower.id }
 	follower.restart(withoutDigests)
 	g.pass(5 * timeout)
+	if wasFollowed {
+		vote := codec.Vote{Leader: codec.LeaderID{Term: term + 1, Node: stale.id}, Committed: true}
+		follower.inbox.Packets = append(follower.inbox.Packets, codec.Packet{Node: stale.id, Message: codec.Message{
+			Kind: codec.MessageHeartbeat, Group: 1, Vote: vote,
+		}})
+		follower.round()
+	}
 	newest := codec.LeaderID{Term: term + 2, Node: sound.id}
 	follower.receiveFrom(sound.id, control.Committed{Entry: codec.LogID{Leader: newest, Index: shared.Index + 1}})
 	follower.round()
@@ -179,7 +191,7 @@ func TestDigestOfAnOlderOriginIsCorrected(t *testing.T) {
 	var origins []uint64
 	g.lost = func(_ codec.NodeID, p *codec.Packet) bool {
 		if p.Node == follower.id && control.Is(&p.Message) {
-			if m, is := control.Decode(p).(control.Digest); is {
+			if m, is := control.Decode(p).(control.Digest); is && m.WithAppends {
 				origins = append(origins, m.Sum.Origin)
 			}
 		}
