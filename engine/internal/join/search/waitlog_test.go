@@ -26,3 +26,20 @@ func TestReasonsThatTakeTurnsDoNotFloodTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestReasonThatReturnsIsLoggedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lines strings.Builder
+		w := waitLog{log: slog.New(slog.NewTextHandler(&lines, nil)), began: time.Now(), reasons: map[string]repetition{}}
+		for range 10 {
+			time.Sleep(repeatPauseMax)
+			w.note("lasting", true)
+		}
+		w.note("passing", false)
+		lines.Reset()
+		time.Sleep(returnPauseMax)
+		if w.note("lasting", true); !strings.Contains(lines.String(), "awaits=lasting") {
+			t.Error("the last line still names the reason that has passed")
+		}
+	})
+}
