@@ -176,13 +176,14 @@ func (k *checker) mayLack(l *node, h *history, e ghostEntry) bool {
 			elected = entry.id
 		}
 	}
+	isLater := elected.Leader.Compare(e.id.Leader) > 0
 	forgotVote := func() bool {
 		return k.excusesVote(voters, l.status.Vote.Leader.Term) ||
-			(elected.Leader.Compare(e.id.Leader) > 0 && k.excusesVote(k.votersOf(elected.Leader), elected.Leader.Term))
+			(isLater && k.excusesVote(k.votersOf(elected.Leader), elected.Leader.Term))
 	}
 	forgotCommit := func() bool {
 		own, ok := k.committedThrough(h, e)
-		return ok && k.excusesEntry(voters, voters, own)
+		return isLater && ok && k.excusesEntry(voters, voters, own)
 	}
 	if !k.excusesEntry(voters, voters, e) && !forgotVote() && !forgotCommit() {
 		return false
