@@ -313,7 +313,7 @@ func (r *remote) count(i int, p *peer) error {
 		r.past.Add(before.Counters)
 	}
 	r.counted[i] = c
-	if !q.ResetStages { // an older node sends them anyway
+	if !q.ResetStages {
 		r.stages = append(r.stages, c.Stages)
 	}
 	// All replicas give the same answers, so one node's sample is enough.

@@ -87,7 +87,7 @@ func (r *records) Read(p []byte) (int, error) {
 }
 
 // next decodes the next record into each of the results. It returns [io.EOF] after the last one.
-func (r *records) next(results ...any) error {
+func (r *records) next(result any) error {
 	r.begins = r.decoder.InputOffset()
 	var raw json.RawMessage
 	err := r.decoder.Decode(&raw)
@@ -95,13 +95,11 @@ func (r *records) next(results ...any) error {
 		return err
 	}
 	// Only a host's list of its groups has more values, and those are plain numbers.
-	if _, list := results[0].(*admin.GroupsHeld); !list && bytes.Count(raw, []byte(",")) > recordValuesMax {
+	if _, list := result.(*admin.GroupsHeld); !list && bytes.Count(raw, []byte(",")) > recordValuesMax {
 		return limitf("a record in its answer exceeds the limit of %d values", recordValuesMax)
 	}
-	for _, result := range results {
-		if err == nil {
-			err = json.Unmarshal(raw, result)
-		}
+	if err == nil {
+		err = json.Unmarshal(raw, result)
 	}
 	if err != nil {
 		return fmt.Errorf("its answer can't be read: %w", err)
@@ -110,8 +108,8 @@ func (r *records) next(results ...any) error {
 }
 
 // readAnswer decodes an answer with one record.
-func readAnswer(body io.Reader, results ...any) error {
-	err := newRecords(body, new(budget)).next(results...)
+func readAnswer(body io.Reader, result any) error {
+	err := newRecords(body, new(budget)).next(result)
 	if err == io.EOF {
 		return errors.New("its answer is empty")
 	}

@@ -53,18 +53,16 @@ func TestBehindALoadBalancer(t *testing.T) {
 	c.wantState(2, state)
 }
 
-// TestOlderNodesBehindALoadBalancer: they ignore the node that a request names, so the command
-// prefers a member's own address, and otherwise reports who has answered.
-func TestOlderNodesBehindALoadBalancer(t *testing.T) {
+// TestOwnAddressIsPreferred to one that may be a load balancer's.
+func TestOwnAddressIsPreferred(t *testing.T) {
 	t.Parallel()
 	answers := func(id int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintf(w, `{"node": %d}`, id) }
 	}
 	const status = `{"cluster": "a", "node": 2, "address": "b:1", "members": [{"id": 2, "address": "b:1", "admin": %q}]}`
 	own := fake(t, fmt.Sprintf(status, ""), answers(2))
-	millrace(t, 0, "lift-floor", "2", "--at", fake(t, fmt.Sprintf(status, own), answers(1)))
-	_, says := millrace(t, exitUsage, "lift-floor", "2", "--at", fake(t, fmt.Sprintf(status, ""), answers(1)))
-	if !strings.Contains(says, "node 1 has carried out the request for node 2") {
-		t.Errorf("it says %q", says)
+	out, _ := millrace(t, 0, "lift-floor", "2", "--at", fake(t, fmt.Sprintf(status, own), answers(1)))
+	if !strings.HasPrefix(out, "node 2 ") {
+		t.Errorf("it prints %q, want the answer of node 2", out)
 	}
 }

@@ -237,7 +237,7 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 		default:
 			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, cmp.Or(v.status.NotReady, v.status.Diverged), v.status.Version
 			m.OldestRules, m.NewestRules, m.RulesMax, r.Rules = v.status.OldestRules, v.status.NewestRules, v.status.RulesMax, max(r.Rules, v.status.GroupRules)
-			m.Level, r.Level = max(v.status.Level, 1), max(r.Level, v.status.ClusterLevel, 1)
+			m.Level, r.Level = v.status.Level, max(r.Level, v.status.ClusterLevel)
 			m.First, m.Last, m.Committed, m.Applied, m.Snapshot = v.status.First, v.status.Last, v.status.Committed, v.status.Applied, v.status.Snapshot
 		}
 		if m.NotReady == "" { // a node that hung for long may not know yet what it missed
