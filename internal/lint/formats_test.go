@@ -14,7 +14,7 @@ import (
 var formats = map[string][]string{
 	"data directory":            {"wal/identity.go: formatVersion"},
 	"joining node":              {"engine/internal/join/state.go: fileVersion"},
-	"join request":              {"engine/internal/join/state.go: messageVersion", "engine/internal/join/state.go: messageVersion2", "engine/internal/join/state.go: messageVersion3"},
+	"join request":              {"engine/internal/join/state.go: messageVersion"},
 	"low-water mark of the log": {"wal/mark.go: markVersion", "wal/mark.go: markVersion2"},
 	"durable hint of the log":   {"wal/durable.go: hintVersion"},
 	"log record":                {"wal/record.go: recordVersion"},

@@ -80,17 +80,14 @@ type Member struct {
 }
 
 const (
-	// Version 0.18 also writes messageVersion and messageVersion2, which only lack fields.
-	messageVersion  = 1
-	messageVersion2 = 2
-	messageVersion3 = 3
+	messageVersion = 3
 	// ExpectMax is the greatest [State].Expect. Two memberships of that size fit into a message.
 	ExpectMax = 64
 )
 
 // Encode returns the bytes of a message.
 func (m *Message) Encode() []byte {
-	m.Version = messageVersion3
+	m.Version = messageVersion
 	return encode(m)
 }
 
@@ -108,9 +105,9 @@ func ReadMessage(b []byte) (*Message, error) {
 	if err := json.Unmarshal(b, m); err != nil {
 		return nil, fmt.Errorf("message about joining: %w: %w", err, codec.ErrCorrupt)
 	}
-	if m.Version < messageVersion || m.Version > messageVersion3 {
-		return nil, fmt.Errorf("message about joining has version %d, want %d to %d: %w",
-			m.Version, messageVersion, messageVersion3, codec.ErrVersion)
+	if m.Version != messageVersion {
+		return nil, fmt.Errorf("message about joining has version %d, want %d: %w",
+			m.Version, messageVersion, codec.ErrVersion)
 	}
 	if (m.State == nil) == (m.Member == nil) {
 		return nil, fmt.Errorf("message about joining, want one with either a state or a member's answer: %w",

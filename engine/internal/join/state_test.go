@@ -96,13 +96,3 @@ func FuzzReadMessage(f *testing.F) {
 		}
 	})
 }
-
-// TestQuestionsOfAllVersionsAreRead: 0.18 writes the lowest version that has its fields.
-func TestQuestionsOfAllVersionsAreRead(t *testing.T) {
-	for _, version := range []int{messageVersion, messageVersion2, messageVersion3} {
-		m, err := ReadMessage(fmt.Appendf(nil, `{"Version": %d, "State": {}}`, version))
-		if err != nil || m.State == nil {
-			t.Errorf("version %d: the question is %+v, %v", version, m, err)
-		}
-	}
-}
