@@ -87,14 +87,6 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestAlertsOfTheLastReleaseFindTheirSection: users still run 0.18's alerts.yml.
-func TestAlertsOfTheLastReleaseFindTheirSection(t *testing.T) {
-	t.Parallel()
-	if !slices.Contains(anchors(readText(t, "docs/operations.md")), "log-lines-at-level-error") {
-		t.Error("docs/operations.md lacks #log-lines-at-level-error; keep the heading, with a link")
-	}
-}
-
 // unindent joins lines without the indentation that all of them share.
 func unindent(lines []string) string {
 	var indents []string

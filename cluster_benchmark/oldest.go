@@ -14,8 +14,8 @@ import (
 
 // The oldest release that "versus" measures, and from which "chaos --from" upgrades.
 const (
-	oldestVersion = "0.18"
-	oldestCommit  = "0f15e299"
+	oldestVersion = "0.19"
+	oldestCommit  = "4215188d"
 )
 
 // checkNotTooOld refuses a commit that branched off before the oldest release. Without that history,
@@ -39,7 +39,7 @@ func checkOlderBuild(ctx context.Context, name string) (program string, err erro
 	}
 	// A build need not know its version, but the oldest release added this field to the results. So
 	// only it and later ones name the field when they refuse its value.
-	const field = "thread_waits"
+	const field = "generator_at_fault"
 	probe, err := os.CreateTemp("", "probe-*.jsonl")
 	if err != nil {
 		return "", err

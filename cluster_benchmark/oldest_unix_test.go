@@ -22,7 +22,7 @@ func TestChaosWantsARecentBuild(t *testing.T) {
 		return name
 	}
 	old := script(fmt.Sprintf(`cp "$2" %q; echo "compare: nothing to compare" >&2`, probe))
-	if code, _, stderr := try("chaos", "--from", old); code != exitUsage || !strings.Contains(stderr, "0.18 or later") {
+	if code, _, stderr := try("chaos", "--from", old); code != exitUsage || !strings.Contains(stderr, "0.19 or later") {
 		t.Errorf("exit code %d, %q, want a refusal that names the oldest release", code, stderr)
 	}
 	_, _, answer := try("compare", probe)

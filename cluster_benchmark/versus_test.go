@@ -68,7 +68,7 @@ func TestVersusWantsARecentCommit(t *testing.T) {
 		t.Skipf("no history: %v", err)
 	}
 	code, _, stderr := try("versus", oldestCommit+"^", "--out", t.TempDir())
-	if code != exitUsage || !strings.Contains(stderr, "from before 0.18") {
+	if code != exitUsage || !strings.Contains(stderr, "from before 0.19") {
 		t.Errorf("exit code %d, %q, want a refusal that names the oldest release", code, stderr)
 	}
 	for _, commit := range []string{oldestCommit, "HEAD"} {

@@ -10,8 +10,7 @@ import (
 // SnapshotChunkVersion is the format version of an encoded [SnapshotChunk].
 const SnapshotChunkVersion = 1
 
-// SnapshotChunkVersion2 is the format version of a [SnapshotChunk] that has a Draft. Only nodes of
-// [Level3] read it.
+// SnapshotChunkVersion2 is the format version of a [SnapshotChunk] that has a Draft.
 const SnapshotChunkVersion2 = 2
 
 const (

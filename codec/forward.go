@@ -35,8 +35,7 @@ type Forward struct {
 	Kind     EntryKind // EntryNormal or EntrySession
 	IfLeader LeaderID
 	Data     []byte
-	// Timeout is how long the caller will wait for the answer, or 0 if it is not specified. Only a
-	// peer of [Level3] can read one.
+	// Timeout is how long the caller will wait for the answer, or 0 if it is not specified.
 	Timeout time.Duration
 }
 
@@ -108,7 +107,7 @@ const (
 	RefusalOverload RefusalReason = 10
 	// RefusalReused says that the serial of a session's command was applied with other data. It has
 	// the session, the serial, and 1 if the result is lost. The message has the applied entry's ID,
-	// and the text is its result, of any size. Only a peer of [Level6] can read it.
+	// and the text is its result, of any size.
 	RefusalReused RefusalReason = 11
 
 	refusalReasonEnd = 12

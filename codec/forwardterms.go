@@ -15,7 +15,7 @@ const forwardTermsHeaderSize = 13
 // NoTimeout is the timeout of an entry that has no deadline, but may be withdrawn.
 const NoTimeout = time.Duration(math.MaxInt64)
 
-// ForwardTerms precede an encoded [ForwardBatch] from [Level5] on. Its entries are then numbered
+// ForwardTerms precede an encoded [ForwardBatch]. Its entries are then numbered
 // from the message's Stream on, so that a [MessageWithdraw] can name one, and the leader may refuse
 // each by itself. Layout, little endian:
 //

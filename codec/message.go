@@ -38,8 +38,7 @@ const (
 	// MessageForward contains a proposal that a node sends to the leader.
 	MessageForward
 	MessageForwardReply
-	// MessageLease tells a follower how long the leader relies on it not to elect another node. It
-	// needs [Level2], as do all below.
+	// MessageLease tells a follower how long the leader relies on it not to elect another node.
 	MessageLease
 	MessageLeaseReply
 	// MessageCommitted names the sender's last committed entry. It has no reply.
@@ -47,25 +46,24 @@ const (
 	// MessageClock asks a voter for its wall clock.
 	MessageClock
 	MessageClockReply
-	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It needs
-	// [Level3], and has no reply.
+	// MessageWithdraw tells the leader that the caller of a forwarded proposal has left. It has
+	// no reply.
 	MessageWithdraw
-	// MessageMemberData asks the leader to make its data the sender's [Node].Data. It needs
-	// [Level3], and has no reply.
+	// MessageMemberData asks the leader to make its data the sender's [Node].Data. It has
+	// no reply.
 	MessageMemberData
-	// MessageForwardBatch contains several proposals that a node sends to the leader. It needs
-	// [Level4]. Its reply may come in parts.
+	// MessageForwardBatch contains several proposals that a node sends to the leader. Its
+	// reply may come in parts.
 	MessageForwardBatch
 	MessageForwardBatchReply
-	// MessageGroups asks a host for the highest ID of any group that it has had. It needs [Level5].
+	// MessageGroups asks a host for the highest ID of any group that it has had.
 	MessageGroups
 	MessageGroupsReply
 	// MessageForwardQuery asks a node about forwarded proposals that it has not answered. If it is
-	// not working on them, it sends a [MessageForwardReply] with an unknown outcome. It needs
-	// [Level6].
+	// not working on them, it sends a [MessageForwardReply] with an unknown outcome.
 	MessageForwardQuery
 	// MessageEpochs tells a peer how far the sender's disk has got, and what the sender remembers of
-	// the peer's. Its data, if any, names voters, 8 bytes each. It needs [Level6].
+	// the peer's. Its data, if any, names voters, 8 bytes each.
 	MessageEpochs
 
 	// MessageKindEnd is one past the last kind.

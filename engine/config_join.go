@@ -103,7 +103,7 @@ func (c *Config) checkFounders(nodes []Node) ([]Node, error) {
 	for i := range m.Nodes {
 		m.Nodes[i].Promote = false // they are voters already
 	}
-	if err := live.PrepareFirst(&m, c.NodeID, c.ProtocolLevel); err != nil {
+	if err := live.PrepareFirst(&m); err != nil {
 		return nil, fmt.Errorf("GroupConfig.Founders: %w", err)
 	}
 	for _, n := range m.Nodes {

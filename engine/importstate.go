@@ -111,7 +111,7 @@ func (c Config) importStates(address string, states []GroupState) error {
 	}
 	member := codec.Node{ID: c.NodeID, Address: address}
 	m := NewMembership(member)
-	if err := live.PrepareFirst(&m, c.NodeID, c.ProtocolLevel); err != nil {
+	if err := live.PrepareFirst(&m); err != nil {
 		return err
 	}
 	if err := live.CheckAddresses(c.futureTransport(), nil, &m); err != nil {
@@ -161,7 +161,7 @@ func (c *Config) checkState(given GroupState) (s offline.State, err error) {
 	if s.Version = max(s.Version, has.Oldest); s.Version > 1 {
 		s.Level = codec.RuleVersionLevel
 	}
-	return s, cmp.Or(has.Validate(snapshotter), has.Check(c.NodeID, s.Version), c.checkLevel(s.Level))
+	return s, cmp.Or(has.Validate(snapshotter), has.Check(c.NodeID, s.Version))
 }
 
 // futureTransport stands for the transport of a node that is not open yet, to check addresses.

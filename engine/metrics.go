@@ -134,8 +134,7 @@ type Refusals struct {
 	// IntakeFull counts proposals beyond IntakeBytesMax: they got a [BusyError], or their context
 	// ended while they waited for room.
 	IntakeFull uint64
-	// ForwardFull counts a peer's proposals beyond ForwardBytesMax. The peer sends them again,
-	// unless its protocol level is below 3.
+	// ForwardFull counts a peer's proposals beyond ForwardBytesMax. The peer sends them again.
 	ForwardFull uint64
 	TooLarge    uint64 // with an error that wraps [ErrTooLarge]
 	Overload    uint64 // with an [OverloadError], because their deadline could not be met

@@ -52,8 +52,7 @@ func (s *injection) restart(ctx context.Context, n int) error {
 	return s.recover(ctx)
 }
 
-// upgrade restarts each node that runs the older build with the current build. That can't be
-// repeated, since the cluster then rises to a protocol level that the older build may lack.
+// upgrade restarts each node that runs the older build with the current build.
 func upgrade(ctx context.Context, s *injection) (string, healer, error) {
 	if s.opts.From == "" {
 		return "", nil, fmt.Errorf("no older program is given (--from): %w", testbed.ErrCantTry)

@@ -39,7 +39,7 @@ func (w Way) String() string {
 	}[w]
 }
 
-// Kinds of requests. Nodes of 0.18 know them by these numbers; those from 14 to 17 are
+// Kinds of requests. Nodes of the last release know them by these numbers; those from 14 to 17 are
 // taken, see [Done].
 const (
 	kindAppend     Kind = 2

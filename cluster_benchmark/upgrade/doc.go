@@ -8,26 +8,25 @@
 //
 // A cluster of three old nodes is upgraded one node at a time, taken back, and upgraded again with
 // Config.EntryTime, while clients write through all of them. That happens four times: plain, with
-// TLS, with Config.Join and member data, and with old nodes that are pinned to protocol level 1.
-// Each column has the versions after a step, and its leader:
+// TLS, with Config.Join and member data, and with a member down. Each column has the versions after
+// a step, and its leader:
 //
-//	step     1     2     3     4     5     6     7     8     9     10
-//	node 1   old   old   new   new   new   old   old   old   time  time
-//	node 2   new   new   new   new   old   old   old   time  time  time
-//	node 3   old   old   old   new   new   new   old   old   old   time
-//	leader   1     2     3     3     1     2     3     1     2     3
+//	step     1     2     3     4     5     6     7     8     9     10    11    12
+//	node 1   old   old   new   new   new   old   old   old   time  time  time  time
+//	node 2   new   new   new   new   old   old   old   time  time  time  time  time
+//	node 3   old   old   old   new   new   new   old   old   old   time  old   time
+//	leader   1     2     3     3     1     2     3     1     2     3     1     3
 //
 // Nodes of either version lead, and each version sends a snapshot to the other. The session table
-// is full throughout, and each leader evicts sessions. While node 3 is new, it alone has
-// ProtocolLevel 5. After the last step it goes back once more. Without that setting the cluster
-// then rises to level 6.
+// is full throughout, and each leader evicts sessions. The cluster with a member down has five
+// voters. Node 4 stays old during these steps, and node 5 starts only after them.
 //
 // # What is checked
 //
 //   - Every acknowledged write is on every node, once. A command of a session takes effect once,
 //     and a refused write never.
 //   - All nodes evict the same sessions.
-//   - An old node below the cluster's level refuses its data, names the reason, and does no harm.
+//   - A new leader raises the protocol level to 6 while a member is down, and old nodes follow.
 //   - With Join, a node of either version joins under a leader of the other, and member data
 //     reaches all nodes after each restart.
 //   - At no time do all writes wait for longer than an election takes.

@@ -19,8 +19,7 @@ const clients = 8
 // answered. The others never repeat one.
 func hasSession(client uint32) bool { return client%2 == 0 }
 
-// answerMax bounds the wait for an answer. Version 0.1 loses answers to forwarded writes while it
-// connects again to a node that was restarted.
+// answerMax bounds the wait for an answer.
 const answerMax = time.Second
 
 // load is a set of clients, each with one append at a time, through each node in turn.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/cleanup"
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/trust"
 	"github.com/millrace/millrace/wal"
@@ -30,13 +28,12 @@ type setup struct {
 	SessionsMax          int
 	EntryTime            time.Duration
 	EventLoops           int
-	ProtocolLevel        engine.Level
 	TLS                  *tlsFiles
 	Join                 []string
 	MemberData           string
 }
 
-// tlsFiles has the fields of [engine.TLS] that JSON can carry.
+// tlsFiles has the fields of engine.TLS that JSON can carry.
 type tlsFiles struct{ Certificate, Key, Authorities string }
 
 // node is a node, whose process is replaced now and then.
@@ -86,40 +83,17 @@ func (n *node) useTLSInLoops(t *testing.T, authority *trust.Authority) {
 	n.setup.EventLoops = 1
 }
 
-// heading precedes the output of each process in a node's log.
-func heading(program string) string { return "--- " + filepath.Base(program) + "\n" }
-
-// launch starts the node's process.
-func (n *node) launch(t *testing.T, program string) {
+// start starts the node with a build of its program, and connects to it.
+func (n *node) start(t *testing.T, program string) {
 	t.Helper()
 	config, err := json.Marshal(n.setup)
 	must(t, err)
-	fmt.Fprint(&n.log, heading(program))
+	fmt.Fprintln(&n.log, "---", filepath.Base(program))
 	cmd := exec.Command(program, string(config))
 	n.stdin, err = cmd.StdinPipe()
 	must(t, err)
 	n.child, err = cleanup.Watch(cmd, &n.log)
 	must(t, err)
-}
-
-// refusal starts the node with a build that must refuse its data, and returns its output.
-func (n *node) refusal(t *testing.T, program string) string {
-	t.Helper()
-	n.launch(t, program)
-	await(t, fmt.Sprint("refusal by node ", n.setup.ID), func() bool { return !n.child.Runs() })
-	child := n.child
-	n.child = nil
-	if child.Err() == nil {
-		t.Fatalf("node %d exited with code 0, want a failure", n.setup.ID)
-	}
-	output := n.log.String()
-	return output[strings.LastIndex(output, heading(program)):]
-}
-
-// start starts the node with a build of its program, and connects to it.
-func (n *node) start(t *testing.T, program string) {
-	t.Helper()
-	n.launch(t, program)
 	await(t, fmt.Sprint("answer from node ", n.setup.ID), func() bool {
 		c, err := member.Dial(t.Context(), n.setup.Clients, member.Options{})
 		if err == nil {

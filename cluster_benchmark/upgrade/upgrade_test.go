@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/cluster_benchmark/member"
 	"github.com/millrace/millrace/cluster_benchmark/safety"
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/release"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/internal/trust"
@@ -41,15 +40,19 @@ type variant struct {
 	tls  bool
 	// join makes the nodes find each other, and publish member data.
 	join bool
-	// oldLevel is the ProtocolLevel of the old version.
-	oldLevel engine.Level
+	// late adds two voters, of which the last starts only after all steps. The old version keeps
+	// such a cluster below protocol level 6.
+	late bool
 }
+
+// lateNode is the member that is down in a [variant] with late.
+const lateNode = 5
 
 var variants = []variant{
 	{name: "plain"},
 	{name: "TLS", tls: true},
 	{name: "Join and member data", join: true},
-	{name: "old nodes pinned to level 1", oldLevel: 1},
+	{name: "a member is down", late: true},
 }
 
 // version is a build of the node's program, with its settings.
@@ -57,10 +60,8 @@ type version int
 
 const (
 	released version = iota
-	newest           // with default settings, which raise the cluster to level 6 once all nodes have them
-	withTime         // the newest, with Config.EntryTime
-	pinned           // the newest, with ProtocolLevel 5, which keeps the way back open
-	pinnedWithTime
+	newest
+	withTime // the newest, with Config.EntryTime
 )
 
 // step restarts a node with a version, while a node leads that may be the same. With purge, the
@@ -76,7 +77,7 @@ var steps = []step{
 	{"the first new node gets a snapshot from an old leader", 1, 2, newest, true},
 	{"an old node gets a snapshot from a new leader", 2, 3, released, true},
 	{"a new node reads an old log, and follows an old leader", 3, 1, newest, false},
-	{"the old leader is upgraded", 3, 3, pinned, false},
+	{"the old leader is upgraded", 3, 3, newest, false},
 
 	{"a node goes back, and follows a new leader", 1, 2, released, false},
 	{"it leads, and a second node goes back", 2, 1, released, false},
@@ -84,7 +85,9 @@ var steps = []step{
 
 	{"a node with EntryTime follows an old leader", 1, 2, withTime, false},
 	{"it leads, and a second node gets EntryTime", 2, 1, withTime, false},
-	{"the last old node leads after it, and is upgraded", 3, 3, pinnedWithTime, false},
+	{"the last old node leads after it, and is upgraded", 3, 3, withTime, false},
+	{"a node goes back with times in its log", 1, 3, released, false},
+	{"it leads, and is upgraded again", 3, 3, withTime, false},
 }
 
 // TestRollingUpgrade upgrades a cluster node by node under load.
@@ -104,13 +107,17 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-// form starts a cluster of three old nodes.
+// form starts a cluster of old nodes.
 func (c *cluster) form(t *testing.T) {
 	authority, err := trust.NewAuthority("upgrade")
 	must(t, err)
 	var members []codec.Node
 	var addresses []string
-	for id := codec.NodeID(1); id <= 3; id++ {
+	size := codec.NodeID(3)
+	if c.late {
+		size = lateNode
+	}
+	for id := codec.NodeID(1); id <= size; id++ {
 		n := newNode(t, id)
 		c.nodes = append(c.nodes, n)
 		members = append(members, codec.Node{ID: id, Address: n.setup.Listen})
@@ -123,7 +130,9 @@ func (c *cluster) form(t *testing.T) {
 		if c.join {
 			n.setup.Join = addresses
 		}
-		c.start(t, n, released)
+		if n.setup.ID != lateNode {
+			c.start(t, n, released)
+		}
 	}
 	if !c.join {
 		ask(t, c.nodes[0], func(m *member.Client, ctx context.Context) (bool, error) { return true, m.Initialize(ctx, members...) })
@@ -137,6 +146,9 @@ func upgrade(t *testing.T, c *cluster) {
 	c.idle = &idleSessions{load: c.load, recorder: c.load.history.Recorder()}
 	c.idle.fill(t, c.nodes[0])
 	c.progress(t)
+	if level := ask(t, c.nodes[0], (*member.Client).Level); c.late && level != 1 {
+		t.Fatalf("the old cluster has protocol level %d, want 1", level)
+	}
 	c.load.quiet()
 	for _, s := range steps {
 		if !t.Run(s.about, func(t *testing.T) { c.take(t, s) }) {
@@ -147,10 +159,7 @@ func upgrade(t *testing.T, c *cluster) {
 			c.joinAndLeave(t, s)
 		}
 	}
-	if !t.Run("a node goes back with times in its log", c.tryGoingBack) {
-		t.FailNow()
-	}
-	if !t.Run("the level rises to 6 by itself, and the old version is refused", c.riseToNewest) {
+	if c.late && !t.Run("the late member starts with the old version", c.finishLate) {
 		t.FailNow()
 	}
 	c.load.end()
@@ -197,52 +206,29 @@ func (c *cluster) lead(t *testing.T, id codec.NodeID) {
 func (c *cluster) start(t *testing.T, n *node, v version) {
 	t.Helper()
 	program := c.new
-	n.setup.EntryTime, n.setup.ProtocolLevel = 0, 0
+	n.setup.EntryTime = 0
 	if v == released {
-		program, n.setup.ProtocolLevel = c.old, c.oldLevel
+		program = c.old
 	}
 	if c.join {
 		n.starts++
 		n.setup.MemberData = fmt.Sprint("start-", n.starts)
 	}
-	if v == withTime || v == pinnedWithTime {
+	if v == withTime {
 		n.setup.EntryTime = time.Second
-	}
-	if v == pinned || v == pinnedWithTime {
-		n.setup.ProtocolLevel = 5
 	}
 	n.start(t, program)
 }
 
-// tryGoingBack starts the old version on a node whose log has times from the new one.
-func (c *cluster) tryGoingBack(t *testing.T) {
-	const id = 3
-	c.take(t, step{leader: 1, restarts: id, version: released})
-	c.take(t, step{leader: id, restarts: id, version: pinnedWithTime})
-}
-
-// riseToNewest removes the last ProtocolLevel, after which no node can go back.
-func (c *cluster) riseToNewest(t *testing.T) {
-	n := c.node(3)
-	c.take(t, step{leader: 1, restarts: 3, version: withTime})
-	await(t, "protocol level 6", func() bool { return ask(t, n, (*member.Client).Level) == 6 })
-	c.refuseOld(t, n, withTime, "protocol level 6")
-}
-
-// refuseOld starts the old version on a follower of node 1. It must end with a reason, and leave
-// the data usable for version v.
-func (c *cluster) refuseOld(t *testing.T, n *node, v version, want string) {
-	c.idle.replace(t, c.node(1))
-	n.stop(t)
-	n.setup.ProtocolLevel, n.setup.EntryTime = c.oldLevel, 0
-	reason := n.refusal(t, c.old)
-	t.Log(reason)
-	if !strings.Contains(reason, want) {
-		t.Errorf("the old version ended with %q, want %q in it", reason, want)
+// finishLate starts the member that was down, and upgrades the last two nodes. The level must have
+// risen without it.
+func (c *cluster) finishLate(t *testing.T) {
+	if level := ask(t, c.node(4), (*member.Client).Level); level != 6 {
+		t.Errorf("the cluster has protocol level %d, want 6", level)
 	}
-	c.start(t, n, v)
-	c.lead(t, n.setup.ID)
-	c.idle.replace(t, n)
+	c.start(t, c.node(lateNode), released)
+	c.take(t, step{leader: lateNode, restarts: 4, version: withTime})
+	c.take(t, step{leader: 4, restarts: lateNode, version: withTime})
 }
 
 // take takes a step.

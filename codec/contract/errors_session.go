@@ -62,8 +62,8 @@ func (e *AppliedError) Is(target error) bool { return target == cause.ErrDone }
 // the call was a retry whose bytes differ, for example by a timestamp, the write is done: use
 // Result, and don't send it again. If it was another command, send it under a new number.
 //
-// Below protocol [codec.Level] 6, snapshots can't tell commands apart, so a node that has restored
-// one takes any data for a retry.
+// Snapshots have no digest of a command that was written before protocol [codec.Level] 6. A node
+// that has restored one takes any data under that serial number for a retry.
 type SerialReusedError struct {
 	Session SessionID
 	Serial  uint64

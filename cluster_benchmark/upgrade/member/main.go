@@ -24,7 +24,6 @@ type Setup struct {
 	SessionsMax          int
 	EntryTime            time.Duration
 	EventLoops           int
-	ProtocolLevel        engine.Level
 	TLS                  *engine.TLS
 	Join                 []string
 	MemberData           string
@@ -53,7 +52,7 @@ func run(args []string) error {
 	}()
 	cfg := engine.Config{
 		NodeID: s.ID, ClusterID: "upgrade", Dir: s.Dir, Listen: s.Listen, WALBackend: s.Backend, Compression: s.Compression,
-		SessionsMax: s.SessionsMax, EntryTime: s.EntryTime, EventLoops: s.EventLoops, ProtocolLevel: s.ProtocolLevel,
+		SessionsMax: s.SessionsMax, EntryTime: s.EntryTime, EventLoops: s.EventLoops,
 		TLS: s.TLS, Join: s.Join, JoinExpect: len(s.Join), MemberData: s.MemberData,
 		// Small, so that files end and snapshots have several pieces. Only the snapshots that a
 		// test asks for purge the log.

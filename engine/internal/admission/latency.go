@@ -14,9 +14,9 @@ const (
 	queueBaselines = 2
 	// groupCommitSyncs is explained at [Window.groupCommitTime] (TestChangingSites).
 	groupCommitSyncs = 5
-	// cancelAgeShare is the part of the callers' timeout that an overloaded relay aims at
-	// (TestAboveCapacityBelowLevel5). It leaves time for group commits if those take no more than
-	// groupedCancelAgeShare (TestChangingSites).
+	// cancelAgeShare is the part of the callers' timeout that an overloaded relay aims at. It
+	// leaves time for group commits if those take no more than groupedCancelAgeShare
+	// (TestChangingSites).
 	cancelAgeShare        = 0.5
 	groupedCancelAgeShare = 0.75
 	// noiseShare is the part of the target below which a delay proves no backlog

@@ -38,9 +38,6 @@
 //	                                           for it than its configuration
 //	GroupsQuery    a restored host, each peer  until it has stored an answer          answers with its highest group
 //	GroupsReply    a host, the asker           after a GroupsQuery                    needs no report from it in higher groups
-//
-// Only for peers that have announced level 6:
-//
 //	ForwardQuery   a member, the leader        while a forwarded proposal has waited  answers with ForwardLost, unless it is
 //	                                           long for its answer                    still working on the proposal
 //	ForwardLost    the leader, the asker       after a ForwardQuery                   gives the proposal an unknown outcome

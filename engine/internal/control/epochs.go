@@ -15,8 +15,7 @@ type DiskEpoch struct {
 	Life uint32
 }
 
-// Epochs precedes each [HelloAck], and is sent when the sender's [DiskEpoch] has advanced. It needs
-// level 6.
+// Epochs precedes each [HelloAck], and is sent when the sender's [DiskEpoch] has advanced.
 type Epochs struct {
 	// Own is the sender's durable epoch, and Start the number from which its process has counted.
 	Own   DiskEpoch

@@ -3,7 +3,7 @@ package control
 import "github.com/millrace/millrace/codec"
 
 // ForwardQuery asks the receiver of a message with forwarded proposals whether an answer is still
-// to come. It follows that message on the append stream. It needs level 6.
+// to come. It follows that message on the append stream.
 type ForwardQuery struct {
 	// Query identifies the message.
 	Query

@@ -87,23 +87,23 @@ func TestUnknownMessagesAreIgnored(t *testing.T) {
 	}
 }
 
-// TestMessagesOfNewerLevels checks their meaning, and which of them 0.18 can read.
+// TestMessagesOfNewerLevels checks their meaning, and that every peer may be sent them.
 func TestMessagesOfNewerLevels(t *testing.T) {
 	t.Parallel()
 	leader := codec.LeaderID{Term: 7, Node: 3}
-	for m, level := range map[Message]codec.Level{
-		Announce{Level: 2}: codec.LevelMin, Announce{Level: 200, WantsReply: true}: codec.LevelMin,
-		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}: codec.LevelMin, Committed{Entry: codec.LogID{Leader: leader, Index: 9}}: codec.LevelMin,
-		LeaseAck{Leader: leader, Token: 5, Kept: true}: codec.LevelMin, LeaseAck{Leader: leader, Token: 6}: codec.LevelMin,
-		Withdraw{Proposal: 7}: codec.LevelMin, MemberData{Data: "east"}: codec.LevelMin,
-		ForwardQuery{Query: Query{Number: 7, SentAt: 9}, Outcomes: 2}: codec.Level6,
+	for _, m := range []Message{
+		Announce{Level: 2}, Announce{Level: 200, WantsReply: true},
+		LeaseTerms{Leader: leader, Duration: 1e9, Token: 5}, Committed{Entry: codec.LogID{Leader: leader, Index: 9}},
+		LeaseAck{Leader: leader, Token: 5, Kept: true}, LeaseAck{Leader: leader, Token: 6},
+		Withdraw{Proposal: 7}, MemberData{Data: "east"},
+		ForwardQuery{Query: Query{Number: 7, SentAt: 9}, Outcomes: 2},
 	} {
 		lane, sent := Encode(4, 9, m)
 		p, _, err := codec.ReadMessage(bytesOf(&sent), 1<<10)
 		if err != nil || !Is(&p.Message) || GroupOf(&p.Message) != 4 || Decode(&p) != m {
 			t.Errorf("%+v arrives as %+v, %v", m, Decode(&p), err)
 		}
-		if kind := p.Message.Kind; kind.Level() != level || kind.Lane() != lane {
+		if kind := p.Message.Kind; kind.Level() != codec.LevelMin || kind.Lane() != lane {
 			t.Errorf("%+v is a %v of level %d on the %v stream", m, kind, kind.Level(), lane)
 		}
 	}

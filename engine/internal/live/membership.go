@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/optional"
 	"github.com/millrace/millrace/engine/internal/replica"
@@ -20,7 +19,7 @@ func (srv *Server) Initialize(ctx context.Context, m codec.Membership) error {
 		return fmt.Errorf("%w: it has no nodes, want the nodes that the cluster begins with, as NewMembership takes them",
 			consensus.ErrMembership)
 	}
-	if err := PrepareFirst(&m, srv.Config.Node, srv.Config.Level); err != nil {
+	if err := PrepareFirst(&m); err != nil {
 		return err
 	}
 	if !m.IsVoter(srv.Config.Node) {
@@ -84,19 +83,10 @@ func (c *OwnerConfig) hasNewAddress() bool {
 }
 
 // PrepareFirst gives the first membership of a cluster the level that it needs, and validates it.
-func PrepareFirst(m *codec.Membership, node codec.NodeID, restricted codec.Level) error {
+func PrepareFirst(m *codec.Membership) error {
 	m.RaiseLevelForData()
 	if err := m.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", consensus.ErrMembership, err)
-	}
-	return CheckLevel(node, restricted, m.RequiredLevel())
-}
-
-// CheckLevel returns a [contract.LevelError] if a node is restricted to less than a cluster's
-// level.
-func CheckLevel(node codec.NodeID, restricted, required codec.Level) error {
-	if restricted != 0 && restricted < required {
-		return &contract.LevelError{Node: node, Level: restricted, Required: required}
 	}
 	return nil
 }

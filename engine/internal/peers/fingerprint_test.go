@@ -169,7 +169,7 @@ func TestEntriesOnDifferentImportsStayApart(t *testing.T) {
 			member.status.LastLog = entry
 			p := table.add(3)
 			p.trust.trusted = true
-			p.level.phase, p.level.last = levelAnnounced, codec.Level1
+			p.level.phase, p.level.last = levelAnnounced, codec.LevelMin
 			p.cluster = clusterState{fingerprint: table.fingerprint ^ 1, lastLog: theirs}
 			in := codec.Packet{Node: 3, Message: codec.Message{Kind: kind, Group: 1, Vote: vote, Log: theirs}}
 			if table.Admit(&in, &codec.FrameMeta{}) || member.probes != 1 {

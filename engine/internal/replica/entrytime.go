@@ -167,7 +167,11 @@ func (t *entryTimes) writes() bool {
 	return (r.applier.Time() != 0 || r.cfg.EntryTime) && r.status.Role == consensus.Leader && r.failure == nil
 }
 
-func (t *entryTimes) mayWrite() bool { return !t.r.status.Blocked && !t.waits() && t.writes() }
+func (t *entryTimes) mayWrite() bool { return !t.blocked() && !t.waits() && t.writes() }
+
+// blocked reports whether this leader may append no command now. A time counts as one, since the
+// state machine gets it as a tick.
+func (t *entryTimes) blocked() bool { return t.r.status.Blocked || t.r.AwaitsLevel() }
 
 func (t *entryTimes) tickDue() bool { return t.r.cfg.TickInterval > 0 && t.r.now >= t.tickAt }
 
@@ -269,7 +273,7 @@ func (t *trusting) advance(r *Replica) (done, stepped bool) {
 		}
 		t.abandon(r, cause)
 		return true, false
-	case written || r.status.Blocked:
+	case written || r.times.blocked():
 		return false, false
 	}
 	// This member may have been elected after the round's own refresh.

@@ -18,7 +18,6 @@ const (
 	CountRemovals                   // nodes that learned of their removal
 	CountSucceeded                  // lost members that a leader replaced by a new one at their address
 	CountSlowElections              // leaders that were elected while syncs took longer than the election timeout
-	CountOldLives                   // lives of nodes with protocol level 5
 	CountRaises                     // memberships that raised the level of a cluster
 
 	// Clients.

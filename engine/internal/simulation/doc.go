@@ -129,7 +129,7 @@
 //	drafts.go                 snapshots that are sent while they are written
 //	entrytime.go              wall clocks, their faults, and the checks for the time of entries
 //	terms.go                  the clocks and steps from which terms follow
-//	levels.go                 nodes of several protocol levels, and with different settings for leases
+//	levels.go                 the protocol level, which precedes every command
 //	memberdata.go             data that nodes want in the membership
 //	tested.go                 a user's state machine beside that; tested_disk.go: its storage, from Open to Close
 //	ondisk.go                 state machines that keep their own state

@@ -12,10 +12,17 @@ import (
 	"github.com/millrace/millrace/wal"
 )
 
+// drawLeaseReads returns whether a node's next life reads under a lease while it leads. In a third
+// of the runs, each life decides that for itself.
+func (n *node) drawLeaseReads() bool {
+	mixed := n.s.trial == nil && mix(n.s.seed, 0x1e7e1)%3 == 1
+	return n.s.shape.leaseReads && (!mixed || n.lot(5)%2 == 0)
+}
+
 // config draws the settings of a node's next life.
 func (n *node) config() *lifecycle.Config {
 	h := &n.s.shape
-	n.level, n.leaseReads, n.memberData = n.drawLevel(), n.drawLeaseReads(), n.drawMemberData()
+	n.leaseReads, n.memberData = n.drawLeaseReads(), n.drawMemberData()
 	n.machine.version = n.drawVersion()
 	if n.parts = (shared.Parts{}); n.queueLimits != nil {
 		n.parts = n.queueLimits.Group()
@@ -29,7 +36,7 @@ func (n *node) config() *lifecycle.Config {
 		ClusterID: clusterID, Witness: n.witness, Compression: h.compression, Compare: h.compare,
 		UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: n.drawForwardBytes(), ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(),
 		ForwardTimeout: 8 * h.timeout, SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes, Shared: n.parts.Shared,
-		EntryTime: n.beginTime(), Level: n.level, TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
+		EntryTime: n.beginTime(), TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
 	}
 	member.Config = consensus.Config{
 		Node: n.id, Group: n.s.id, Witness: n.witness,

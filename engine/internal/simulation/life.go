@@ -97,7 +97,7 @@ func (n *node) failedToStart(err error) (again bool) {
 	n.life++
 	switch {
 	case errors.Is(err, errChecked):
-	case n.refusedForLevel(err), n.refusedForVersion(err):
+	case n.refusedForVersion(err):
 		return true
 	case diskFault(err), errors.Is(err, wal.ErrPoisoned):
 		n.mustRestart = true

@@ -231,7 +231,7 @@ func (s *run) restoreLeaderBesideLaggards() {
 // it.
 func (s *run) restoreAfterPowerCut() {
 	l, followers, m := s.restorable()
-	if l == nil || m.RequiredLevel() < codec.Level6 {
+	if l == nil {
 		return
 	}
 	holders, laggards := s.splitAtQuorum(l, followers, m)

@@ -8,7 +8,7 @@ import (
 )
 
 // In a seventh of the runs, most lives of a node want other data in the membership, and some want
-// none. The checks of levels.go apply to the level that this needs.
+// none.
 
 func (s *run) hasMemberData() bool { return s.trial == nil && mix(s.seed, 0xda7a)%7 == 0 }
 
@@ -24,8 +24,7 @@ func (n *node) drawMemberData() string {
 	return fmt.Sprintf("node %d in life %d", n.id, n.life)
 }
 
-// awaitMemberData expects the data of all running members in the membership, unless a missing
-// member holds the level back.
+// awaitMemberData expects the data of all running members in the membership.
 func (s *run) awaitMemberData() {
 	if !s.hasMemberData() {
 		return
@@ -36,11 +35,6 @@ func (s *run) awaitMemberData() {
 		return !missing(member) && want != "" && member.Data != want
 	}
 	s.await("the data of all members", func() bool {
-		if !s.settled() {
-			return false
-		}
-		m := s.leader().core.Membership()
-		heldBack := m.RequiredLevel() < codec.Level3 && slices.ContainsFunc(m.Nodes, missing)
-		return heldBack || !slices.ContainsFunc(m.Nodes, unpublished)
+		return s.settled() && !slices.ContainsFunc(s.leader().core.Membership().Nodes, unpublished)
 	})
 }

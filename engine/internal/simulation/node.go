@@ -92,7 +92,6 @@ type thisLife struct {
 // assembly has the parts and settings with which a node was started. Each stays that of an earlier
 // life until a start reaches the step that assigns it.
 type assembly struct {
-	level      codec.Level
 	leaseReads bool
 	memberData string
 	load       load
@@ -133,9 +132,6 @@ type biography struct {
 	informed       bool           // was told so by a peer
 	refused        bool           // a peer reported that its log diverged
 
-	// highestLevel is the highest level of all lives. No later life has a level below
-	// upgradedTo.
-	highestLevel, upgradedTo codec.Level
 	// highestVersion is the newest one that its state machine has had in any life, and
 	// versionNeeded the one for which it was refused.
 	highestVersion, versionNeeded codec.RuleVersion
@@ -341,8 +337,10 @@ func (n *node) Stepped(*consensus.Input, *consensus.Output) {
 	}
 	members := n.s.check.seen[n.id].member
 	n.s.check.step(n)
+	if n.status.Role == consensus.Leader && !n.out.Write.Frame.IsZero() {
+		n.s.check.checkLevel(n, members, &n.out.Write.Frame)
+	}
 	if n.status.Role == consensus.Leader && n.out.Write.Frame.Kind == codec.EntryMembership {
-		n.s.check.checkRaise(n, members, n.core.Membership())
 		n.s.check.checkVersionRaise(n, members, n.core.Membership())
 		n.s.faults.killAfterChange(n)
 	}
@@ -379,7 +377,7 @@ func (n *node) fail(err error) {
 		n.refused = n.refused || errors.Is(err, consensus.ErrCommittedConflict)
 		n.leave()
 		return
-	case n.refusedForLevel(err), n.refusedForVersion(err):
+	case n.refusedForVersion(err):
 	case errors.Is(err, peers.ErrOutdated) && n.rolledBack && n.s.stopRemovedNodes():
 	case errors.Is(err, snapshot.ErrNotHeld) && errors.Is(err, codec.ErrCorrupt) && (len(n.snaps.rotten) > 0 || n.disk.failedToRead(err)):
 		n.snapshotDamaged = true // it was set aside while it waited to be restored

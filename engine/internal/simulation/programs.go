@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // A node may run another program, whose answers to plain entries and whose digest differ although
@@ -146,8 +145,8 @@ func (s *run) awaitSameVersion() {
 
 // unnoticed reports whether a member runs the other program although it could have been noticed.
 func (s *run) unnoticed() bool {
-	odd, m := s.nodeWithOtherVersion(), s.check.newest()
-	if odd == nil || !s.member(odd) || s.misrecorded || m == nil || m.Level < pipeline.RecordLevel {
+	odd := s.nodeWithOtherVersion()
+	if odd == nil || !s.member(odd) || s.misrecorded {
 		return false
 	}
 	reported := func(n *node) bool { return n != nil && n.program.split && n.program.life == n.life }

@@ -28,6 +28,10 @@ func (n *node) drawVersion() codec.RuleVersion {
 	return newest
 }
 
+// tooOld reports whether the node lacks a version that the cluster may need. It is called once the
+// faults have ended.
+func (n *node) tooOld() bool { return n.machine.version < n.drawVersion() }
+
 // RuleVersions implements [contract.Versioned].
 func (m *machine) RuleVersions() (oldest, newest codec.RuleVersion) { return 1, max(m.version, 1) }
 

@@ -90,7 +90,7 @@ func (n *node) expectRefusal(r *rand.Rand, data, snapshots *vfs.Mem, rotten map[
 	h := &host{s: n.host.s, id: n.id, rng: r, disk: newDisk(n.host.s), clock: n.clock, stopping: true}
 	h.disk.mem, h.disk.busy = data, true // so that no event is scheduled for its log
 	stray := newNode(n.s, h, false)
-	stray.upgradedTo, h.members = codec.Level6, []*node{stray}
+	h.members = []*node{stray}
 	cfg := h.storageConfig(data)
 	cfg.SnapshotFS = snapshots
 	if r.IntN(2) == 0 {

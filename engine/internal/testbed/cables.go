@@ -21,6 +21,8 @@ type Cables struct {
 	// Disguised makes witnesses pass for ordinary nodes and the reverse, so that no leader notices
 	// a node of the wrong kind.
 	Disguised atomic.Bool
+	// Rewrite, if it is set, may change each packet that a node sends.
+	Rewrite atomic.Pointer[func(from codec.NodeID, p *codec.Packet)]
 }
 
 func newCables() *Cables {
@@ -127,6 +129,9 @@ func (p *plug) Send(lane codec.Lane, packets []codec.Packet) {
 	for _, packet := range packets {
 		if m := &packet.Message; m.Kind == codec.MessageVoteReply && p.cables.Disguised.Load() {
 			m.Commit = 3 - m.Commit // 1 is an ordinary member, 2 a witness; see [codec.Message]
+		}
+		if rewrite := p.cables.Rewrite.Load(); rewrite != nil {
+			(*rewrite)(p.id, &packet)
 		}
 		if packet.Message.Kind == codec.MessageSnapshot && p.cables.Clogged.Load() {
 			continue

@@ -729,8 +729,8 @@ func testInitializeAfterImport(t *testing.T) {
 	}
 }
 
-// TestImportedClusterIsNew: like an initialized cluster, it gets member data although a member
-// has never started.
+// TestImportedClusterIsNew: like an initialized cluster, it gets level 6 and member data although
+// a member has never started.
 func TestImportedClusterIsNew(t *testing.T) { testbed.Virtually(t, testImportedClusterIsNew) }
 
 func testImportedClusterIsNew(t *testing.T) {
@@ -743,5 +743,8 @@ func testImportedClusterIsNew(t *testing.T) {
 		o.must(err)
 		o.nodes[id] = node
 	}
-	testbed.Until(t, "level 3", func() bool { return o.nodes[1].Membership().Level == 3 })
+	testbed.Until(t, "member data at level 6", func() bool {
+		m := o.nodes[1].Membership()
+		return m.Level == 6 && m.Nodes[0].Data == "data" && m.Nodes[1].Data == "data"
+	})
 }

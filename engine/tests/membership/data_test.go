@@ -69,22 +69,14 @@ func memberOf(r *engine.Raft, id codec.NodeID) engine.Node {
 	return n
 }
 
-// TestMemberDataWaitsForTheLevel: a member that is down may be pinned below it.
-func TestMemberDataWaitsForTheLevel(t *testing.T) {
+// TestMemberDataNeedsNoAbsentMember: a quorum is enough, as for any other change.
+func TestMemberDataNeedsNoAbsentMember(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
-		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.ProtocolLevel = 5 }})
-		c.Propose("x")
+		c := testbed.Start(t, testbed.Options{Nodes: 3})
 		c.Close(3)
-		time.Sleep(time.Minute)
-		byHand := engine.SetNode(engine.Node{ID: 2, Data: "by hand"})
-		_, err := c.Leader().ChangeMembership(t.Context(), byHand)
-		if refused := (*engine.LevelError)(nil); !errors.As(err, &refused) || *refused != (engine.LevelError{Node: 3, Required: 3}) {
-			t.Errorf("got %v, want a LevelError for node 3", err)
-		}
+		c.Change(engine.SetNode(engine.Node{ID: 2, Data: "by hand"}))
 		c.Open(3)
-		time.Sleep(time.Minute)
-		c.Change(byHand)
 		awaitData(c, 2, "by hand")
 	})
 }

@@ -3,37 +3,33 @@ package membership
 import (
 	"errors"
 	"testing"
-	"time"
 
+	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/control"
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// TestLevelOfACluster: one node with ProtocolLevel 5 keeps the cluster's level down. Without the
-// setting the level rises, outlasts a change of the membership and a restart, and keeps such a node
-// out.
+// TestLevelOfACluster: it is 6 for the first write, and outlasts a change of the membership and a
+// restart from a snapshot. ProtocolLevel 6 holds nothing back.
 func TestLevelOfACluster(t *testing.T) { testbed.Virtually(t, testLevelOfACluster) }
 
 func testLevelOfACluster(t *testing.T) {
 	c := testbed.Start(t, testbed.Options{Nodes: 3, TCP: true, Machine: testbed.KeptMachine, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
-		cfg.EntryTime = time.Second
 		if cfg.NodeID == 3 {
-			cfg.ProtocolLevel = 5
+			cfg.ProtocolLevel = 6
 		}
 	}})
-	c.Propose("before")
-	if got, want := c.Nodes[3].Metrics().Levels, (engine.Levels{Node: 5, Cluster: 1}); got != want {
-		t.Fatalf("the levels are %+v, want %+v", got, want)
+	wantLevel6 := func(when string) {
+		if got, want := c.Nodes[3].Metrics().Levels, (engine.Levels{Node: 6, Cluster: 6}); got != want {
+			t.Fatalf("%s, the levels are %+v, want %+v", when, got, want)
+		}
 	}
+	c.Propose("before")
+	c.Agree(1)
+	wantLevel6("after the first write")
 
-	restricted := c.Configs[3]
-	lifted := restricted
-	lifted.ProtocolLevel = 0
-	c.Close(3)
-	c.Configs[3] = lifted
-	c.Open(3)
-	c.AwaitMembership(3, "level 6", func(m engine.EffectiveMembership) bool { return m.Committed && m.Level == 6 })
 	preferred := c.Node(1)
 	preferred.Priority = 1
 	c.Change(engine.SetNode(preferred))
@@ -41,10 +37,33 @@ func testLevelOfACluster(t *testing.T) {
 	c.Agree(2)
 	c.Purge(3)
 	c.Close(3)
+	c.Open(3)
+	wantLevel6("after a restart")
+}
 
-	_, err := engine.Open(testbed.PlaceAlone(t, restricted), &testbed.KeptRegister{})
-	var refused *engine.LevelError
-	if !errors.As(err, &refused) || *refused != (engine.LevelError{Node: 3, Level: 5, Required: 6}) {
-		t.Errorf("a node of level 5 opens with %v", err)
+// outdateNode2 makes that node announce the level of an older version.
+func outdateNode2(from codec.NodeID, p *codec.Packet) {
+	if from != 2 || !control.Is(&p.Message) {
+		return
 	}
+	if a, is := control.Decode(p).(control.Announce); is {
+		a.Level = codec.LevelMin - 1
+		_, *p = control.Encode(control.GroupOf(&p.Message), p.Node, a)
+	}
+}
+
+// TestNodeBelowTheLevelIsNotAdded: it could not read the membership.
+func TestNodeBelowTheLevelIsNotAdded(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 1, Cables: true})
+		c.Cables.Rewrite.Store(new(outdateNode2))
+		_, err := c.Leader().ChangeMembership(t.Context(), engine.AddVoter(c.Add(2)))
+		refused, is := errors.AsType[*engine.LevelError](err)
+		if !is || *refused != (engine.LevelError{Node: 2, Level: 5, Required: 6}) {
+			t.Fatalf("got %v, want a LevelError for node 2", err)
+		}
+		if m := c.Leader().Membership(); engine.FateOf(err) != engine.FateNotDone || m.IsVoter(2) {
+			t.Errorf("the outcome is %v, and the membership %+v", engine.FateOf(err), m)
+		}
+	})
 }

@@ -249,6 +249,10 @@ func logText(n *nodes, r *engine.Raft, from, to codec.Index) (text []string) {
 	return text
 }
 
+var atLevel6 = engine.Condition{
+	What: "level 6", Holds: func(m engine.Metrics) bool { return m.Levels.Cluster == codec.Level6 },
+}
+
 // openFiles opens the files of a cluster that [writeFiles] wrote, and checks each node by itself,
 // the client's open command, the whole log and state once the nodes are together again, and that
 // the cluster continues.
@@ -272,6 +276,10 @@ func openFiles(t *testing.T, dir string) {
 	if err != nil || m.Term <= want.Term {
 		t.Fatalf("node %d was closed as leader of term %d, and is %v of term %d (%v)", want.Leader, want.Term, m.Role, m.Term, err)
 	}
+	// Node 6 has never started, and does not hold the level back.
+	m, err = n.rafts[want.Leader].Wait(n.ctx, atLevel6)
+	n.must(err)
+	want.Membership.Level = codec.Level6
 	if !reflect.DeepEqual(m.Membership.Membership, want.Membership) {
 		t.Errorf("the membership is\n%+v\nwas\n%+v", m.Membership.Membership, want.Membership)
 	}

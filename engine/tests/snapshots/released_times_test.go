@@ -84,9 +84,7 @@ func openTimedGroup(n *nodes, hosts []*engine.Host, group engine.GroupID, level 
 		if next, last := got[len(want)], want[len(want)-5]; len(next) != len(last) || next < last {
 			n.t.Errorf("host %d: the time went from %s to %s", i+1, last, next)
 		}
-		m, err := r.Wait(n.ctx, engine.Condition{
-			What: "level 6", Holds: func(m engine.Metrics) bool { return m.Levels.Cluster == codec.Level6 },
-		})
+		m, err := r.Wait(n.ctx, atLevel6)
 		n.must(err)
 		for k, member := range m.Membership.Nodes {
 			if member.Data != was.Nodes[k].Data {

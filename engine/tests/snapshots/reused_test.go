@@ -2,7 +2,6 @@ package snapshots
 
 import (
 	"bytes"
-	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -132,80 +131,6 @@ func TestReusedSerialThroughAWitness(t *testing.T) {
 		used := useSerial(t, c.Leader())
 		for _, r := range c.Nodes {
 			used.wantToldApart(t, r)
-		}
-	})
-}
-
-// One node with ProtocolLevel 5 keeps the old format. Once it has level 6, so does the cluster.
-func TestReusedSerialDuringAnUpgrade(t *testing.T) {
-	testbed.Virtually(t, func(t *testing.T) {
-		o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
-			testbed.ManualSnapshots(cfg)
-			if cfg.NodeID == 3 {
-				cfg.ProtocolLevel = 5
-			}
-		}})
-		c := testbed.Start(t, o)
-		old := useSerial(t, c.Nodes[1])
-		old.wantToldApart(t, c.Nodes[1])
-		old.wantToldApart(t, c.Nodes[2])
-		old.wantFirstResult(t, c.Nodes[3], "other") // it stands for a version that can't read the error
-		restartFromSnapshots(c, 1, 2, 3)
-		if level := c.Leader().Metrics().Levels.Cluster; level != 1 {
-			t.Fatalf("the cluster has level %d", level)
-		}
-
-		restricted := c.Configs[3]
-		lifted := restricted
-		lifted.ProtocolLevel = 0
-		c.Close(3)
-		c.Configs[3] = lifted
-		c.Open(3)
-		c.AwaitMembership(3, "level 6", func(m engine.EffectiveMembership) bool { return m.Committed && m.Level == 6 })
-		fresh := useSerial(t, c.Leader())
-		restartFromSnapshots(c, 1, 2, 3)
-		old.wantFirstResult(t, c.Leader(), "first")
-		fresh.wantToldApart(t, c.Nodes[3])
-
-		c.Close(3)
-		_, err := engine.Open(testbed.PlaceAlone(t, restricted), &testbed.KeptRegister{})
-		if e, is := errors.AsType[*engine.LevelError](err); !is || e.Required != 6 {
-			t.Errorf("a node of level 5 opens with %v", err)
-		}
-	})
-}
-
-// A recovered cluster keeps its digests. A node that replays its log must arrive at the sessions of
-// the old snapshot, which lack the digests from before level 6.
-func TestReusedSerialAfterRecover(t *testing.T) {
-	testbed.Virtually(t, func(t *testing.T) {
-		o, _ := testbed.Kept(testbed.Options{Nodes: 1, TCP: true, Adjust: func(cfg *engine.Config) {
-			cfg.Snapshot = engine.SnapshotPolicy{Bytes: -1}
-		}})
-		unrestricted := o.Adjust
-		o.Adjust = func(cfg *engine.Config) {
-			unrestricted(cfg)
-			cfg.ProtocolLevel = 5
-		}
-		c := testbed.Start(t, o)
-		useSerial(t, c.Leader())
-		c.Close(1)
-		lifted := c.Configs[1]
-		lifted.ProtocolLevel = 0
-		c.Configs[1], c.Kind.Adjust = lifted, unrestricted
-		c.Open(1)
-		used := useSerial(t, c.Leader())
-		c.Snapshot(1)
-		c.Close(1)
-
-		r := recovered(c, 1, o)
-		join(r, 2)
-		used.wantToldApart(t, r.Nodes[2])
-		if installed := r.Nodes[2].Metrics().Snapshots.Installed; installed > 0 {
-			t.Fatal("the new node has not replayed the log")
-		}
-		if a, b := exportedSessions(t, r.Nodes[1]), exportedSessions(t, r.Nodes[2]); !bytes.Equal(a, b) {
-			t.Errorf("the nodes have different sessions:\n%x\n%x", a, b)
 		}
 	})
 }

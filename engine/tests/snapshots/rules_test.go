@@ -71,12 +71,16 @@ func hastyProgram() *account { return &account{fee: true} }
 func newProgram() *account   { return &account{fee: true, declared: true} }
 
 func startBank(t *testing.T, o testbed.Options, first func() *account) *bank {
+	return bankOf(t, testbed.Start, o, first)
+}
+
+func bankOf(t *testing.T, cluster func(testing.TB, testbed.Options) *testbed.Cluster, o testbed.Options, first func() *account) *bank {
 	b := &bank{next: first, accounts: map[codec.NodeID]*account{}}
 	o.Machine = func(id codec.NodeID) (engine.StateMachine, *testbed.Register) {
 		b.accounts[id] = b.next()
 		return b.accounts[id], testbed.NewRegister()
 	}
-	b.Cluster = testbed.Start(t, o)
+	b.Cluster = cluster(t, o)
 	return b
 }
 
@@ -110,33 +114,56 @@ func (b *bank) wantBalance(want int64) {
 	}
 }
 
+// refuseHastyProgram restarts all nodes with a changed rule, after ten deposits. None may serve its
+// state, and the old program must run again.
+func (b *bank) refuseHastyProgram() {
+	all := b.Others()
+	b.restart(hastyProgram, all...)
+	for _, id := range all {
+		ctx, cancel := context.WithTimeout(b.T.Context(), 10*time.Second)
+		if _, err := b.Nodes[id].EnsureLinearizable(ctx); err == nil {
+			b.T.Errorf("node %d serves the balance %d", id, b.accounts[id].balance.Load())
+		}
+		cancel()
+		if b.Nodes[id].Err() != nil {
+			stops(b.Cluster, id)
+		}
+	}
+	b.restart(oldProgram, all...)
+	b.wantBalance(1000)
+}
+
 // A program that changes a rule without a version serves nothing, and the old one runs again.
 func TestNoNodeServesARewrittenHistory(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		testbed.RunVirtually(t, fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
 			b := startBank(t, testbed.Options{Nodes: nodes}, oldProgram)
-			all := b.Others()
 			b.deposit(4)
 			b.Snapshot(1) // in the middle of what one record covers
 			b.deposit(6)
 			if nodes > 1 {
 				time.Sleep(time.Second)
 			}
-			b.restart(hastyProgram, all...)
-			for _, id := range all {
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-				if _, err := b.Nodes[id].EnsureLinearizable(ctx); err == nil {
-					t.Errorf("node %d serves the balance %d", id, b.accounts[id].balance.Load())
-				}
-				cancel()
-				if b.Nodes[id].Err() != nil {
-					stops(b.Cluster, id)
-				}
-			}
-			b.restart(oldProgram, all...)
-			b.wantBalance(1000)
+			b.refuseHastyProgram()
 		})
 	}
+}
+
+// The writes of a new cluster are recorded even while one of its members has never started.
+func TestWritesBeforeALateNodeAreNotRewritten(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		b := bankOf(t, testbed.New, testbed.Options{Nodes: 3}, oldProgram)
+		first := engine.NewMembership(b.Add(1), b.Add(2), b.Add(3))
+		b.Close(3)
+		if err := b.Nodes[1].Initialize(t.Context(), first); err != nil {
+			t.Fatal(err)
+		}
+		b.deposit(10)
+		b.Open(3)
+		b.wantBalance(1000)
+		time.Sleep(time.Second)
+		b.refuseHastyProgram()
+	})
 }
 
 // A follower that has nothing to replay differs with the next write, and is then not ready.
@@ -388,14 +415,12 @@ type laterAccount struct{ account }
 func (*laterAccount) RuleVersions() (oldest, newest engine.RuleVersion) { return 2, 3 }
 
 func TestSettingsMustReachTheOldestVersion(t *testing.T) {
-	for field, cfg := range map[string]engine.Config{"RuleVersionMax": {RuleVersionMax: 1}, "ProtocolLevel": {ProtocolLevel: 5}} {
-		cfg.ClusterID, cfg.Dir, cfg.Listen = "bank", t.TempDir(), "127.0.0.1:0"
-		node, err := engine.Open(cfg, &laterAccount{})
-		if refused, ok := errors.AsType[*engine.ConfigError](err); !ok || refused.Field != field {
-			t.Errorf("with %s: %v", field, err)
-		}
-		if err == nil {
-			node.Close()
-		}
+	cfg := engine.Config{ClusterID: "bank", Dir: t.TempDir(), Listen: "127.0.0.1:0", RuleVersionMax: 1}
+	node, err := engine.Open(cfg, &laterAccount{})
+	if refused, ok := errors.AsType[*engine.ConfigError](err); !ok || refused.Field != "RuleVersionMax" {
+		t.Errorf("Open returns %v, want a ConfigError for RuleVersionMax", err)
+	}
+	if err == nil {
+		node.Close()
 	}
 }

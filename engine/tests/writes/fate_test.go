@@ -357,7 +357,7 @@ func errorType(d *ast.FuncDecl) string {
 var elsewhereProven = map[string]string{
 	"WitnessQuorumError":          "tests/membership/witness_test.go TestWitnessIsAddedAndRemoved",
 	"IncarnationError":            "tests/membership/comeback_test.go TestNodeWithAnEmptyDiskIsRefused",
-	"LevelError":                  "tests/membership/level_test.go TestLevelOfACluster",
+	"LevelError":                  "tests/membership/level_test.go TestNodeBelowTheLevelIsNotAdded",
 	"SerialReusedError":           "tests/snapshots/reused_test.go TestReusedSerialIsRefused",
 	"RemovedError":                "tests/membership/removal_test.go TestRemovedNodeIsTold",
 	"OtherClusterError":           "tests/membership/founding_test.go TestNodeOfAClusterOfItsOwnIsNotAdded",

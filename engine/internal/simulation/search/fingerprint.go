@@ -44,7 +44,6 @@ var treatments = map[treatment]map[string]string{
 		"memberRecord":  "membership",
 		"Table":         "cfg core store member untrusted greets",
 		"history":       "core",
-		"levelState":    "asks",
 		"CommitStage":   "log",
 	},
 	unsynced: {

@@ -178,7 +178,7 @@ func (m *memo) stateOf(n *node, from stateID, in input) stateID {
 		stalled: n.stalled, hasPending: len(n.storage.pending) > 0,
 		denied:  slices.ContainsFunc(n.member.Core().Peers(nil), func(p consensus.PeerStatus) bool { return p.Lost }),
 		floor:   n.observer.floor(),
-		blocked: status.Blocked || n.member.WritesAwaitLevel(), hearsLeader: n.member.Core().HearsLeader(n.now),
+		blocked: status.Blocked || n.member.AwaitsLevel(), hearsLeader: n.member.Core().HearsLeader(n.now),
 	})
 	i := positionOf(n.id)
 	m.live[i], m.liveAt[i] = n, id

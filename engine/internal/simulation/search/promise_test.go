@@ -12,10 +12,10 @@ func TestExcusesAreNarrow(t *testing.T) {
 		{"a node that has not counted yet", copied + lagging + "restore1", 0},
 		{"a node that has lost nothing", copied + "restore1 elect3 talk13", 0},
 		{"a node that was told before it voted", copied + lagging + "restore1 talk12 elect3 talk13", 0},
-		{"a node that votes before it was told", copied + lagging + "restore1 elect3 talk13", 5},
+		{"a node that votes before it was told", copied + lagging + "restore1 elect3 talk13", 4},
 		{"a leader that hears a voter with the entry", "copy2 write2 split21.2 cut23 restore2 talk12 elect3 talk23", 0},
-		{"a later copy", "write2 settle " + copied + lagging + "restore1 elect3 talk13", 6},
-		{"all holders", copied + lagging + "restore1 restore2", 5},
+		{"a later copy", "write2 settle " + copied + lagging + "restore1 elect3 talk13", 5},
+		{"all holders", copied + lagging + "restore1 restore2", 4},
 	} {
 		s := Scenario{cluster: three, start: c.steps}
 		if r := s.begin(newExactMemo(&s), nil); r.fault != "" || r.excusedFrom != c.want {
@@ -34,7 +34,7 @@ func TestReplacedEntryIsAFault(t *testing.T) {
 	replacing := r.committed
 	r.committed, r.excusedFrom = r.logLists.items[r.abandoned][0], 0
 	r.checkCommit(0, replacing, three.membership(three.first))
-	if want := "node 1 commits T2-N1-5 in place of the committed entry T1-N2-5"; r.fault != want {
+	if want := "node 1 commits T2-N1-4 in place of the committed entry T1-N2-4"; r.fault != want {
 		t.Errorf("fault %q, want %q", r.fault, want)
 	}
 }

@@ -56,8 +56,8 @@ func TestTraceDescribesStepsAndNodes(t *testing.T) {
 	for _, want := range []string{
 		"1. a client writes at node 2\n",
 		"2. node 1 and node 2 exchange all that they have to say\n",
-		"2 to 1: append, vote T1-N2+, log T1-N2-4, commit 4, entry T1-N2-5\n",
-		"node 2: leader, vote T1-N2+, log up to T1-N2-5, commit 5\n",
+		"2 to 1: append, vote T1-N2+, log T1-N2-3, commit 3, entry T1-N2-4\n",
+		"node 2: leader, vote T1-N2+, log up to T1-N2-4, commit 4\n",
 	} {
 		if !strings.Contains(outcome.Trace, want) {
 			t.Errorf("no %q in\n%s", want, outcome.Trace)
