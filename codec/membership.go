@@ -62,8 +62,8 @@ type Membership struct {
 	Configs   []VoterConfig
 	Nodes     []Node // all voters and learners, sorted by ID
 	// Level is the protocol level that every member must have; 0 means [Level1]. The leader raises
-	// it when a feature needs that and all members are ready. It never decreases, and changes of
-	// the membership keep it.
+	// it to [LevelMin] before it appends a command. It never decreases, and changes of the
+	// membership keep it.
 	Level Level
 	// RuleVersion is that of the commands after this membership; 0 means 1. It never decreases either,
 	// and needs [RuleVersionLevel].

@@ -57,3 +57,17 @@ func TestOneIsPromotedWhereAllCannotBe(t *testing.T) {
 	want(t, "transient", l.c.Membership().Transient, false)
 	want(t, "voters", len(l.c.Membership().Configs[0].Voters), 2)
 }
+
+// An earlier version may have imported quorums that no change could bring about.
+func TestLevelRisesWhateverTheQuorums(t *testing.T) {
+	have := testMembership(several, 3)
+	have.Nodes[1].Witness, have.Nodes[2].Witness = true, true
+	raised := have.Clone()
+	raised.Level = codec.LevelMin
+	want(t, "error for the level alone", checkChange(have, &raised), nil)
+
+	raised.Nodes = append(raised.Nodes, codec.Node{ID: 4, Promote: true})
+	if err := checkChange(have, &raised); err == nil {
+		t.Error("a change of the members is not checked")
+	}
+}

@@ -86,7 +86,7 @@ func (r *records) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// next decodes the next record into each of the results. It returns [io.EOF] after the last one.
+// next decodes the next record into result. It returns [io.EOF] after the last one.
 func (r *records) next(result any) error {
 	r.begins = r.decoder.InputOffset()
 	var raw json.RawMessage

@@ -162,6 +162,10 @@ func TestImportRefusals(t *testing.T) {
 		{func(c *engine.Config, _ *codec.Membership, _ *string) { c.Listen = "nowhere" }, "Listen is nowhere, want host:port"},
 		{func(c *engine.Config, _ *codec.Membership, _ *string) { c.NodeID = 2 }, "node 2 is not among its voters"},
 		{func(_ *engine.Config, m *codec.Membership, _ *string) { m.Nodes = nil }, engine.ErrMembership.Error()},
+		{func(_ *engine.Config, m *codec.Membership, _ *string) {
+			*m = engine.NewMembership(m.Nodes[0],
+				engine.Node{ID: 2, Address: "127.0.0.1:2", Witness: true}, engine.Node{ID: 3, Address: "127.0.0.1:3", Witness: true})
+		}, "witnesses"},
 		{func(_ *engine.Config, _ *codec.Membership, d *string) { *d = t.TempDir() }, "MANIFEST.json"},
 		{func(c *engine.Config, _ *codec.Membership, d *string) { c.SnapshotDir = *d }, "want an empty directory"},
 		{func(c *engine.Config, _ *codec.Membership, d *string) { c.Dir = filepath.Join(*d, "new") }, "want a directory that is neither inside of"},
