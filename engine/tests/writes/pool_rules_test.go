@@ -96,6 +96,54 @@ func TestPoolServesWaitingCallsInOrder(t *testing.T) {
 	})
 }
 
+// leavingContext calls onLeave when its caller first asks why it has ended.
+type leavingContext struct {
+	context.Context
+	onLeave func()
+}
+
+func (c leavingContext) Err() error {
+	err := c.Context.Err()
+	if err != nil {
+		c.onLeave()
+	}
+	return err
+}
+
+// A canceled call asks its context for the error after it has stopped waiting, but before it leaves
+// the queue. If the pool grants it capacity at that moment, it must still release that.
+func TestPoolReleasesALateGrant(t *testing.T) {
+	withPool(t, func(t *testing.T, p pooled) {
+		site.Burst(poolSize, writeThrough(p.pool)).Wait() // opens the sessions
+		p.isolateFollower()
+		running, cancelRunning := p.start("runs")
+		p.fill(poolCallsMin - 1)
+
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		granted := false
+		grant := sync.OnceFunc(func() {
+			cancelRunning()
+			<-running // which has passed its capacity to the only waiting call
+			granted = true
+		})
+		_, err := p.pool.Do(leavingContext{ctx, grant}, []byte("leaves"))
+		if !errors.Is(err, context.Canceled) || engine.FateOf(err) != engine.FateNotDone {
+			t.Errorf("got %v, want it canceled and not done", err)
+		}
+		if !granted {
+			t.Fatal("the call left without asking its context for the error")
+		}
+
+		p.Cables.Heal()
+		closeCtx, cancelClose := context.WithTimeout(t.Context(), time.Minute)
+		defer cancelClose()
+		if err := p.pool.Close(closeCtx); err != nil {
+			t.Errorf("the pool still counts the call that has left: %v", err)
+		}
+	})
+}
+
 // A refusal makes later calls keep an eighth of their time. That ends after four timeouts even if
 // the queue never empties, and the refusal of a much less patient call doesn't begin it.
 func TestPoolRefusesEarlierOnlyAfterRecentRefusals(t *testing.T) {
