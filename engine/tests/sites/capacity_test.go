@@ -189,6 +189,7 @@ func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 // takes it for a queue on the link. A window that has shrunk to a few frames then stays there, and
 // each sync carries only one or two.
 func TestCatchUpWithSlowSyncs(t *testing.T) {
+	skipInDefaultForm(t, "takes seconds to check a limit in the manual")
 	t.Parallel()
 	const linkRate, size = 4 * site.MB, 140 << 10
 	for timeout, shareMin := range map[time.Duration]float64{time.Second: 0.07, 4 * time.Second: 0.4} {
@@ -243,13 +244,11 @@ func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 // windows never stay full, so only the leader sheds load, and it can't know how long their
 // callbacks wait.
 func TestSeveralFollowersForwardAnOverload(t *testing.T) {
+	skipInDefaultForm(t, "takes seconds to check a limit in the manual")
 	t.Parallel()
 	const perSecond = 850
 	for at, unknownMax := range map[string]float64{"any": 0.33, "leader": 0.04} {
 		runParallel(t, at, func(t *testing.T) {
-			if at == "leader" {
-				testenv.OnlyFull(t, "other tests overload a leader with asynchronous calls too")
-			}
 			c := scenario{
 				After: site.Spec{RoundTrip: 70 * ms, Jitter: 0.05, SyncTime: 35 * ms, SyncTail: 0.6, Recycled: true},
 				Nodes: 5, Groups: 1, LeaderHosts: 1, LastNode: "dead",

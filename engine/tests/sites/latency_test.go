@@ -173,6 +173,7 @@ func TestDistantFollowerKeepsUp(t *testing.T) {
 
 // The loads of TestLatency end before the slow follower's window has filled.
 func TestSlowFollowerBesideAFastQuorum(t *testing.T) {
+	skipInDefaultForm(t, "takes seconds to check a limit in the manual")
 	t.Parallel()
 	run := func(x trial) latency {
 		call, least := slowFollower(x)

@@ -25,4 +25,12 @@ func byForm(sample, full, dense, all int) int {
 	return testenv.Sample(sample, full)
 }
 
+// skipInDefaultForm is like [testenv.OnlyFull], but -sites.dense and -sites.all run the test too.
+func skipInDefaultForm(t *testing.T, reason string) {
+	t.Helper()
+	if !*allFlag && !*denseFlag {
+		testenv.OnlyFull(t, reason)
+	}
+}
+
 func TestMain(m *testing.M) { testbed.Main(m) }

@@ -200,13 +200,19 @@ func TestSlowSyncsAreNoOverload(t *testing.T) {
 		c.Nodes, c.Groups, c.LeaderHosts, c.LastNode = 3, 1, 1, "far"
 		c.Call, c.At, c.PerSecond, c.Size = "Submit", "any", 120, 8000
 		c.Settled, c.End = changeTime+recoveryTime, 2*recoveryTime
-		runParallel(t, name, c.checkAgainstControl)
+		runParallel(t, name, func(t *testing.T) {
+			if name == "slower" {
+				skipInDefaultForm(t, "TestChangingSites slows the syncs too")
+			}
+			c.checkAgainstControl(t)
+		})
 	}
 }
 
 // TestLongerPathIsNoOverload: the window of a follower is nearly full after the change, but never
 // for long enough to probe. Some orders of arrivals start refusals, which must end.
 func TestLongerPathIsNoOverload(t *testing.T) {
+	skipInDefaultForm(t, "TestChangingSites lengthens the path of a follower too")
 	t.Parallel()
 	c := scenario{
 		Before: site.Spec{RoundTrip: 25 * ms, SyncTime: 12 * ms, Jitter: 0.05, Recycled: true}, Nodes: 3, Groups: 1, LeaderHosts: 1,
@@ -272,6 +278,9 @@ func TestAboveCapacity(t *testing.T) {
 		c.Settled, c.End = recoveryTime, 2*recoveryTime
 		t.Logf("%+v", c)
 		shareMin, runs := c.shareBound()
+		if runs > 3 && *seedFlag == 0 {
+			skipInDefaultForm(t, "this site needs a dozen runs or more")
+		}
 		share := c.meanShare(t, used, runs)
 		if share < shareMin {
 			t.Errorf("%.2f of the capacity is answered in time, want at least %v", share, shareMin)
@@ -361,6 +370,9 @@ func TestBulkInSeveralGroupsOnAChangingPath(t *testing.T) {
 		"narrower link":     func(before, _ *site.Spec) { before.LinkRate *= 5 },
 	} {
 		runParallel(t, name, func(t *testing.T) {
+			if name == "longer syncs" {
+				skipInDefaultForm(t, "a longer round trip lengthens the path too")
+			}
 			c := scenario{
 				After: site.Spec{RoundTrip: 4 * ms, SyncTime: 3 * ms, Recycled: true}, ChangeAt: 10 * time.Second,
 				Nodes: 3, Groups: 5, LeaderHosts: 1, BulkGroups: 4, BulkSize: 32 << 10,
@@ -387,8 +399,9 @@ func (c scenario) checkBulk(t *testing.T, bytesPerSecond float64) {
 // TestBulkInSeveralGroups: they share a link or a disk. If each took the backlog of the others for
 // distance, all would grow, and small writes would wait for seconds.
 func TestBulkInSeveralGroups(t *testing.T) {
+	skipInDefaultForm(t, "TestBulkInSeveralGroupsOnAChangingPath has the same checks")
 	t.Parallel()
-	eachSeed(t, byForm(1, 3, 16, 100), func(t *testing.T, d *rand.Rand) {
+	eachSeed(t, byForm(0, 3, 16, 100), func(t *testing.T, d *rand.Rand) {
 		const bytesPerSecond = 2 * site.MB
 		c := drawSite(d)
 		c.BulkGroups, c.BulkSize = oneOf(d, 2, 4, 6), oneOf(d, 8<<10, 32<<10, 64<<10)

@@ -176,7 +176,7 @@ func drawIngesting(d *rand.Rand) scenario {
 // instead of the pool. Only the kinds of service that leave ample capacity can match that.
 func TestServicesBelowCapacity(t *testing.T) {
 	t.Parallel()
-	for seed := *seedFlag; seed < *seedFlag+uint64(byForm(3, 16, 32, 96)); seed++ {
+	for seed := *seedFlag; seed < *seedFlag+uint64(byForm(1, 16, 32, 96)); seed++ {
 		kind, c := drawService(seed)
 		if kind != "disturbed" && kind != "crowded" {
 			continue
