@@ -13,6 +13,7 @@ import (
 
 // TestSilentConnectionsKeepNobodyOut: silent connections make room for a member at once.
 func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	log := newLogSink()
 	cfg := testConfig(2)

@@ -15,6 +15,7 @@ import (
 // TestLocateIsAskedFirst: a peer is dialed at the address from Link.Locate, and if it doesn't
 // answer there, at that from SetPeers. Each new attempt tries both.
 func TestLocateIsAskedFirst(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	other := start(t, testConfig(3), newSink())
 	for what, wrong := range map[string]string{

@@ -124,6 +124,7 @@ func TestCausesHaveNames(t *testing.T) {
 // TestPeerWithAnotherDisk: two nodes refuse each other again and again because of an incarnation.
 // Each logs that once, with advice.
 func TestPeerWithAnotherDisk(t *testing.T) {
+	sampleModes(t)
 	logs := [2]*logSink{newLogSink(), newLogSink()}
 	up := newSink()
 	up.verify = func(id codec.NodeID, i codec.Incarnation) error {

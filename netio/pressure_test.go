@@ -18,6 +18,7 @@ import (
 // Its other streams work. When it reads again, no packet is missing before the point at which
 // packets were refused.
 func TestPeerThatStopsReading(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	for stream, packet := range map[codec.Lane]func(n, size int) codec.Packet{
 		codec.LaneAppend:   func(n, size int) codec.Packet { return appendOf(t, 2, n, size) },
@@ -345,6 +346,7 @@ func TestSenderFillsTheSocket(t *testing.T) {
 // connection's goroutine take turns writing. The packets of each arrive complete and in order.
 func TestSendersShareAConnection(t *testing.T) {
 	sampleModes(t)
+	sampleModes(t)
 	t.Parallel()
 	const senders, rounds = 4, 200
 	got := newSink()
@@ -404,6 +406,7 @@ func TestSendersShareAConnection(t *testing.T) {
 // others. Only its own packets are refused, and only it is told. It can go on once the peer reads
 // again, and the other group's packets are complete.
 func TestGroupsShareAQueue(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	const busy, quiet, size = 1, 2, 100 << 10
 	goOn := make(chan struct{})

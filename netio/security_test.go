@@ -76,6 +76,7 @@ func TestAcceptingSideRefuses(t *testing.T) {
 
 // TestDialingSideRefuses: this node refuses the answer of a peer that accepts it.
 func TestDialingSideRefuses(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name, say string

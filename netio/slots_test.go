@@ -20,6 +20,7 @@ func rarelyDialing(id codec.NodeID) Config {
 // TestCopyOfANodeIsRefused: a second process with the id of a connected node is refused, and both
 // sides log the two addresses.
 func TestCopyOfANodeIsRefused(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	log, copyLog, got := newLogSink(), newLogSink(), newSink()
 	cfg := testConfig(1)
@@ -55,6 +56,7 @@ func TestCopyOfANodeIsRefused(t *testing.T) {
 // node is accepted from another address after PeerTimeout, even if the old connection stays open
 // here.
 func TestHalfOpenConnectionLocksNobodyOut(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	cfg := testConfig(1)
 	cfg.PeerTimeout = time.Second

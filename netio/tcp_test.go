@@ -243,6 +243,7 @@ func TestPanicInDeliverIsContained(t *testing.T) {
 // TestCloseWhileBusy: Down may be called while the transport closes, but not after. The test isn't
 // parallel, since its senders occupy the processors.
 func TestCloseWhileBusy(t *testing.T) {
+	sampleModes(t)
 	for range 5 {
 		var closed [2]bool
 		var mu sync.Mutex
@@ -354,6 +355,7 @@ func TestPeerThatMovesOrLeaves(t *testing.T) {
 // handshake while SetPeers has the old one, where nothing or another node may listen. If the
 // announced address is the old one, that from SetPeers works.
 func TestPeerIsFoundWhereItSaysItListens(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	other := start(t, testConfig(3), newSink())
 	for what, old := range map[string]string{"nobody": loopback.Address(t), "another node": other.Addr()} {

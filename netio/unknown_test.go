@@ -114,6 +114,7 @@ func TestUnknownPeerReplacesTheQuietest(t *testing.T) {
 // TestUnknownPeersHoldLittleMemory: when incomplete messages of unknown peers need too much memory,
 // the oldest of them are dropped. Members keep theirs.
 func TestUnknownPeersHoldLittleMemory(t *testing.T) {
+	sampleModes(t)
 	t.Parallel()
 	got := newSink()
 	cfg := testConfig(2)

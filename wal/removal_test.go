@@ -91,7 +91,7 @@ func (p *promises) step(w *world, random *rand.Rand) error {
 func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	runs, seeds := testenv.Pick[uint64](6, 100), testenv.Pick[uint64](2, 6)
-	step := uint64(stride(3, 1, 1))
+	step := uint64(stride(7, 1, 1))
 	cuts, moved, reclaimed := 0, int64(0), int64(0)
 	for run := range runs {
 		if !inPart(t, int(run)) {

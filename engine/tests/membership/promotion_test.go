@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 func changeWithin(t *testing.T, d time.Duration, leader *engine.Raft, changes ...engine.Change) {
@@ -26,6 +27,9 @@ func TestNewVoterDelaysNoCommit(t *testing.T) {
 	for _, way := range []string{"new", "promotes itself", "old learner", "old learner that was cut off"} {
 		for _, writeBytes := range []int{10, 25_000} { // the latter take half of the link
 			testbed.RunVirtually(t, fmt.Sprint(way, ",", writeBytes), func(t *testing.T) {
+				if writeBytes > 10 && way != "new" {
+					testenv.OnlyFull(t, "repeats the way with large writes")
+				}
 				s := site.New(t, testbed.Nearby)
 				leader, m := s.Start(1)[0], s.Machine(2)
 				m.Link.Set(time.Millisecond, site.MB)
@@ -72,6 +76,9 @@ func TestDistantLearnersArePromotedUnderLoad(t *testing.T) {
 		"slow disk": {RoundTrip: time.Millisecond, SyncTime: 200 * time.Millisecond, SyncTail: 0.2},
 	} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
+			if name == "slow disk" {
+				testenv.OnlyFull(t, "a far learner has as much in flight")
+			}
 			s := site.New(t, testbed.Nearby)
 			leader, learners := s.Start(3)[0], []*site.Machine{s.Machine(4), s.Machine(5), s.Machine(6)}
 			defer site.Arrive(100, 14*time.Second, site.Submit(leader, engine.Proposal{Data: make([]byte, 20_000)})).Wait()

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // direction is a node that dials, and its peer.
@@ -142,6 +143,9 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 	} {
 		for how, fail := range dialFailures {
 			testbed.RunVirtually(t, lost+", "+how, func(t *testing.T) {
+				if lost != "one of each" && how != "dropped" {
+					testenv.OnlyFull(t, "repeats the case with another failure to dial")
+				}
 				h, o := behindObstacle(t, 1, 1, 2)
 				o.set(fail, ended...)
 				failedWrites(t, h.Rafts[0][1], 1)

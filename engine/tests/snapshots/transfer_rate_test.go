@@ -48,6 +48,7 @@ func TestSendRateGovernsTheWritingForATransfer(t *testing.T) {
 }
 
 func TestTransferThatTheDefaultRateHoldsBackIsLogged(t *testing.T) {
+	testenv.OnlyFull(t, "writes for 70 s of virtual time, and only the long form has the cases with a line")
 	for name, test := range map[string]struct {
 		bytes, leaderRate, groups int
 		linkRate                  float64

@@ -242,6 +242,9 @@ func TestWriteCallsBehaveAlike(t *testing.T) {
 					continue // commands with an unknown outcome would fill the session
 				}
 				t.Run(fmt.Sprintf("%s/%+v/%s", call.name, at, name), func(t *testing.T) {
+					if name == "overload" && (call.name == "Propose" || call.name == "Submit") {
+						testenv.OnlyFull(t, "TestOverloadIsRefusedAndTheRestAnswered overloads blocking calls on each path")
+					}
 					testbed.Watched(t, func(t *testing.T) {
 						c := startSlowCluster(t, func(*engine.Config) {})
 						x := &trialOfCall{c, call, c.leader, engine.Proposal{Data: []byte("x"), Forward: true}}

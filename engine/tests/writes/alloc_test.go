@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/site"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestAllocationsOfTheGuidesCalls counts those of all three nodes. It must not run beside other
@@ -20,8 +21,10 @@ func TestAllocationsOfTheGuidesCalls(t *testing.T) {
 	}
 	// With one processor and virtual time, the size of batches does not depend on the machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	// The last case mixes the first two: calls at the leader, and calls at a follower.
+	places := [][]engine.NodeID{{1}, {2}, {1, 2, 3}}
 	for name, client := range guideClients {
-		for _, at := range [][]engine.NodeID{{1}, {2}, {1, 2, 3}} {
+		for _, at := range testenv.Sample(places[:2], places) {
 			testbed.Watched(t, func(t *testing.T) {
 				const clients, rounds = 256, 20
 				c := testbed.Start(t, testbed.Options{Nodes: 3, Blind: true, Away: 2 * time.Millisecond, SyncTime: time.Millisecond})

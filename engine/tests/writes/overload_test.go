@@ -316,7 +316,7 @@ func TestBurstsBelowTheCapacityAreNotRefused(t *testing.T) {
 // answer all the same.
 func TestOverloadEndsForClientsThatHangUp(t *testing.T) {
 	t.Parallel()
-	for tenths, paths := range map[int][]string{12: allPaths, 100: testenv.Sample(allPaths[:1], allPaths)} {
+	for tenths, paths := range map[int][]string{12: sampledPaths(), 100: testenv.Sample(allPaths[:1], allPaths)} {
 		t.Run(fmt.Sprint(tenths), func(t *testing.T) {
 			t.Parallel()
 			onPaths(t, paths, func(t *testing.T, c *testbed.Cluster, _ map[codec.NodeID]*testbed.Costly, write func(context.Context, []byte) error) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // startWithSyncs starts a cluster on fast disks. The returned function gives each later sync a
@@ -62,6 +63,9 @@ func submitRows(t *testing.T, r *engine.Raft, n int, bulk bool) *atomic.Int64 {
 	}
 	return &done
 }
+
+// largeSizes returns sizes of writes that take a slow disk a fifth of a second or more.
+func largeSizes() []int { return testenv.Sample([]int{1_000_000}, []int{600_000, 1_000_000}) }
 
 // TestSlowSyncsOfFollowersDoNotShrinkTheWindow: a smaller backlog would not make their syncs any
 // faster.
@@ -117,7 +121,7 @@ func TestBulkGetsItsSixteenthOfALargeWindow(t *testing.T) {
 // cost.
 func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{600_000, 1_000_000} {
+	for _, size := range largeSizes() {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			testbed.Watched(t, func(t *testing.T) {
 				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})
@@ -145,7 +149,7 @@ func TestWindowDoesNotTakeItsOwnWritesForASlowSync(t *testing.T) {
 // fixed cost.
 func TestLargeBulkRowsStayOutOfASlowLog(t *testing.T) {
 	t.Parallel()
-	for _, size := range []int{600_000, 1_000_000} {
+	for _, size := range largeSizes() {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			testbed.Watched(t, func(t *testing.T) {
 				o := testbed.OnSlowDisks(testbed.Options{Nodes: 3, Blind: true})

@@ -30,7 +30,9 @@ func named(t *testing.T, name string) *Scenario {
 
 // onlyInFull lists the largest scenarios of the set Seconds. Each has a smaller one on the same
 // subject.
-var onlyInFull = []string{"restore-two", "read", "lease-late-answer", "snapshot"}
+var onlyInFull = []string{
+	"stall", "truncate", "witness", "learner", "grow", "snapshot", "read", "lease-late-answer", "restore-two", "restore-restart",
+}
 
 // chosen returns the scenarios that the flags and the form of the tests ask for.
 func chosen(t *testing.T) (scenarios []Scenario) {
