@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/storagetest"
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // TestGuideStateMachine: the state machine that users copy from the guide keeps the contract.
@@ -73,6 +74,7 @@ func TestQueueThatForgets(t *testing.T) {
 		storagetest.Simulate(t, storagetest.Simulation{New: func() engine.StateMachine { return new(forgetful) }, Command: randomCommand})
 		return
 	}
+	testenv.OnlyFull(t, "takes seconds to check the guide; storagetest explains the same bug")
 	out, err := exec.Command(os.Args[0], "-test.run", "^TestQueueThatForgets$", "-forgets").CombinedOutput()
 	for _, want := range []string{
 		"guide_test.go:", "Restore must load everything that the state had at Snapshot", "  enqueue ", "  lease ", "loads the snapshot that node", `: "no job"`, "set Simulation.Seed to",

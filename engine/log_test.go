@@ -16,7 +16,7 @@ func TestLogsConform(t *testing.T) {
 		storagetest.Log(t, storagetest.LogConfig{Removes: true, New: func(t testing.TB) storagetest.LogPlace {
 			c, err := Config{
 				NodeID: 7, ClusterID: "conformance", Dir: filepath.Join(t.TempDir(), "node"), Listen: "127.0.0.1:0",
-				SegmentBytes: 1 << 20, // each of the many logs fills a spare segment with zeros
+				SegmentBytes: 64 << 10, // each of the many logs fills a spare segment with zeros
 			}.withDefaults()
 			if err != nil {
 				t.Fatal(err)

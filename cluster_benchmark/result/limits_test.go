@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // wideHistogram returns a histogram whose header states a size of its counts.
@@ -89,6 +91,13 @@ func TestEmptyBucketsTakeNoMemory(t *testing.T) {
 	}
 }
 
+func TestOnlyOtherTextCountsTowardsTheLimit(t *testing.T) {
+	text := plainLog + "#" + strings.Repeat("x", fileBytesMax-len(plainLog))
+	if all, err := histogramsIn(t, text); err != nil || len(all) != 1 {
+		t.Errorf("%d histograms in %d bytes, %v, want one", len(all), len(text), err)
+	}
+}
+
 // TestLongLog: a log may be larger than a file of results, and its intervals don't keep their
 // buckets.
 func TestLongLog(t *testing.T) {
@@ -99,9 +108,11 @@ func TestLongLog(t *testing.T) {
 		counts[i], n = byte(2*count), n+count
 	}
 	histogram := wideHistogram(t, 3, int32(len(counts)), counts)
+	// [TestOnlyOtherTextCountsTowardsTheLimit] crosses the limit in the default form.
+	logBytes := testenv.Sample(fileBytesMax/8, fileBytesMax)
 	var log strings.Builder
 	seconds := 0
-	for ; log.Len() <= fileBytesMax; seconds++ {
+	for ; log.Len() <= logBytes; seconds++ {
 		fmt.Fprintf(&log, "%d,1,0,%s\n", seconds, histogram)
 	}
 	var before, after runtime.MemStats
@@ -115,7 +126,7 @@ func TestLongLog(t *testing.T) {
 	if want := n * uint64(seconds); err != nil || r.Ops != want || len(r.Series) != seconds {
 		t.Errorf("%d latencies in %d intervals, %v, want %d in %d", r.Ops, len(r.Series), err, want, seconds)
 	}
-	if used := after.TotalAlloc - before.TotalAlloc; used > 14*fileBytesMax {
+	if used := after.TotalAlloc - before.TotalAlloc; used > uint64(14*logBytes) {
 		t.Errorf("%d bytes allocated, want less than the buckets of all intervals", used)
 	}
 }

@@ -12,8 +12,9 @@ import (
 )
 
 // Simulate finds most bugs in a few runs. It then takes a hundred or more to name the rule and
-// shorten the history, and more the later the seed is. So the default form finds every bug, but
-// explains only one of those that lead to a rule in the same way. The full form explains all.
+// shorten the history, and more the later the seed is. So the default form finds all but the rarest
+// bugs, and explains only one of those that lead to a rule in the same way. The full form explains
+// all.
 
 // namedByOneRun has bugs whose rule the failing run knows. The default form checks that rule.
 var namedByOneRun = []string{
@@ -32,8 +33,7 @@ var namedByOneRun = []string{
 // namedByManyRuns has bugs whose rule takes further runs. The default form explains a similar bug.
 var namedByManyRuns = []string{
 	"random numbers",                        // like "map order"
-	"time",                                  // like "Tick uses the clock"
-	"Apply uses the clock",                  // likewise
+	"Apply uses the clock",                  // like "Tick uses the clock"
 	"Restore keeps a part of the old state", // like "Restore forgets a field"
 	"a snapshot is no copy",                 // like "WriteTo puts the captured state back"
 	"Tick keeps its ID in memory",           // like "Tick keeps its changes in memory"

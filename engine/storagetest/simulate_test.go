@@ -148,7 +148,12 @@ func TestSimulateFinds(t *testing.T) {
 		"WriteTo does not flush":                "it must flush",
 		"Restore fails":                         "Restore must not fail",
 	} {
-		t.Run(bug, func(t *testing.T) { findTicketsBug(t, bug, rule) })
+		t.Run(bug, func(t *testing.T) {
+			if bug == "time" {
+				testenv.OnlyFull(t, "hundreds of runs; TestSimulateFindsClock has bugs against the same rule")
+			}
+			findTicketsBug(t, bug, rule)
+		})
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/testenv"
 )
 
 // pageBlocks returns the commands of a section of a Markdown page, block by block, and the output
@@ -69,6 +71,7 @@ unset MILLRACE_TOKEN # the page must provide one
 // TestOperationsPage runs the manual's procedures as they stand there. Steps that begin with $ are
 // what happens in between.
 func TestOperationsPage(t *testing.T) {
+	testenv.OnlyFull(t, "runs nine clusters to check the manual; the tests of command millrace cover its steps")
 	t.Parallel()
 	var data []byte
 	for _, name := range []string{"operations.md", "backup.md", "compatibility.md"} {
