@@ -4,6 +4,7 @@ package peers
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -26,8 +27,7 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 )
 
-// cargo runs cargo for all programs. What it builds it keeps where bench.sh keeps it, but without
-// optimisation.
+// cargo runs cargo for all programs. It builds them without optimization.
 func cargo(t *testing.T, args ...string) {
 	t.Helper()
 	c := exec.Command("cargo", append(args, "--workspace", "--quiet", "--locked", "--target-dir", folder(t))...)
@@ -36,9 +36,10 @@ func cargo(t *testing.T, args ...string) {
 	}
 }
 
+// folder returns the directory into which cargo builds.
 func folder(t *testing.T) string {
 	t.Helper()
-	dir, err := filepath.Abs("../../bin/cargo")
+	dir, err := filepath.Abs(cmp.Or(os.Getenv("CARGO_TARGET_DIR"), "target"))
 	if err != nil {
 		t.Fatal(err)
 	}
