@@ -1,12 +1,15 @@
 # shellcheck shell=bash disable=SC2154 # steps.sh sets $work, and .ci/run $everything and $content
 # The commands of the checks that .ci/plan chooses from. Sourced by .ci/run, which selects the full
 # form of the tests for all of them.
+#
+# A check is remembered by the packages that .ci/plan/checks.go lists for it. If a command here tests
+# another package, add it there.
 
 # go_test FOLDER ARGUMENT... tests one package, which may be in a nested module.
-go_test() { go test -C "$1" -vet=off -timeout 20m . "${@:2}"; }
+go_test() { summarized -C "$1" -timeout 20m . "${@:2}"; }
 
 # full FOLDER PATTERN runs the tests of which go test ./... has run only a sample.
-full() { summarized -C "$1" -timeout 20m . -run "$2"; }
+full() { go_test "$1" -run "$2"; }
 
 # long FOLDER runs the long form of a package's tests.
 long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
@@ -14,6 +17,15 @@ long() { MILLRACE_LONG=1 go_test "$1" -timeout 1h; }
 many_histories() { go_test engine/tests/histories -timeout 1h -run '^TestHistories$' -histories.seeds 500; }
 
 many_sites() { go_test engine/tests/sites -timeout 1h -sites.dense; }
+
+# one_loopback tests the two packages from which the others get their addresses, as on macOS.
+one_loopback() {
+    if .ci/one-loopback true; then
+        summarized -exec "$PWD/.ci/one-loopback" ./internal/loopback ./netio
+    else
+        left_out "one loopback address (no network namespace)"
+    fi
+}
 
 # race FOLDER [FLAG...]
 race() {
@@ -71,7 +83,7 @@ older_kernel() {
         left_out "$what (no package of that kernel)"
         return
     fi
-    summarized -tags root -count 1 -p 1 -timeout 15m -exec "$PWD/.ci/on-kernel $scratch/kernel" \
+    summarized -tags root -p 1 -timeout 15m -exec "$PWD/.ci/on-kernel $scratch/kernel" \
         -run 'PowerCutOfABusyLog|PowerCutAfterAnOverwrite|FailedSyncOnAThinVolume' ./wal ./wal/snapshot
 }
 
@@ -100,8 +112,10 @@ wine_tests() {
     launcher=.ci/in-wine summarized -short -timeout 15m -skip 'Damage/^(tidwall-auto|direct-buffered)$' \
         ./wal/... ./netio ./internal/errno ./engine/tests/portable ./cluster_benchmark/cleanup
     ensure strace strace || left_out "the flushes of directories under Wine (no strace)"
-    .ci/in-wine env GOOS=linux MILLRACE_WINE="$wine" go test -vet=off -timeout 5m -run Wine ./engine/tests/portable
+    launcher=in_wine_for_linux summarized -timeout 5m -run Wine ./engine/tests/portable
 }
+
+in_wine_for_linux() { .ci/in-wine env GOOS=linux MILLRACE_WINE="$wine" "$@"; }
 
 wine_programs() {
     wine_ready "programs under Wine" || return 0
@@ -147,10 +161,9 @@ module() {
     if [ "$1" = examples/redis/go.mod ]; then
         ensure redis-cli redis-tools || left_out "comparison with Redis (no redis-tools)"
     fi
-    cd "$folder" || return
-    go vet ./...
-    "$staticcheck" ./...
-    go test -vet=off -short -timeout 10m ./...
+    go vet -C "$folder" ./...
+    (cd "$folder" && "$staticcheck" ./...)
+    summarized -C "$folder" -short -timeout 10m ./...
 }
 
 # against_releases FOLDER [FLAG...] runs tests that compare the present code with released versions.
@@ -185,9 +198,9 @@ planted() {
     fi
 }
 
-# planted_compile FOLDER checks that the planted bugs in a package still compile.
+# planted_compile checks that all planted bugs still compile.
 planted_compile() {
-    go_test engine/internal/simulation/internal/planted -run '^TestPlantedCompile$' -compile "$1"
+    go_test engine/internal/simulation/internal/planted -run '^TestPlantedCompile$' -compile all
 }
 
 # chaos GROUPS leases|default injects faults. The seed comes from the files, so that a second run

@@ -38,18 +38,20 @@ ensure_sshd() {
 
 # ensure_promtool unpacks the package instead of installing it, which would start a Prometheus server.
 # Debian 12 has the program in the package prometheus, and later releases in one of its own.
+# It sets $promtool. PATH stays as it is, since the memory of the checks depends on its programs.
 ensure_promtool() {
     local package=prometheus folder=$work/promtool
+    promtool=promtool
     if ! have promtool && apt_ready; then
         if apt-cache show promtool 2>/dev/null | grep '^Package:' >/dev/null; then
             package=promtool
         fi
         mkdir "$folder"
         if (cd "$folder" && apt_get download "$package" && dpkg-deb -x ./*.deb .); then
-            PATH=$PATH:$folder/usr/bin
+            promtool=$folder/usr/bin/promtool
         fi
     fi
-    have promtool
+    have "$promtool"
 }
 
 # unpack_kernel VERSION FOLDER unpacks Debian's newest kernel of a version, such as 6.12, into a new

@@ -20,10 +20,27 @@ type check struct {
 	watched watch
 	// alone is set if the check starts so many processes that it would starve another one.
 	alone bool
+	// includedIn names a check that runs all that this one does. A plan with both drops this one.
+	includedIn string
+
+	// tests lists the packages whose tests the check runs, from which [tree.inputsOf] derives its
+	// inputs. Without it, the check depends on all code, but on no page of documentation.
+	tests []string
+	// opensNoNode is set if those tests import the engine only for its errors, outcomes and roles.
+	opensNoNode bool
+	// usesCommit is set if the check also depends on the files of HEAD, for a seed or a build.
+	usesCommit bool
 }
 
 func (c check) runsFor(changed changes) bool {
 	return c.always || (c.watched != nil && changed.include(c.watched))
+}
+
+// withoutIncluded drops the checks that another one of them includes.
+func withoutIncluded(checks []check) []check {
+	return slices.DeleteFunc(slices.Clone(checks), func(c check) bool {
+		return slices.ContainsFunc(checks, func(other check) bool { return other.name == c.includedIn })
+	})
 }
 
 // checks lists all checks, in the order in which they start. Those with long builds come first, so
@@ -32,7 +49,7 @@ func (c check) runsFor(changed changes) bool {
 // A wide change starts every check that watches a file, and must still pass within 50 minutes on
 // two cores with cold caches. Measure a check before you give it a watch.
 func (t *tree) checks() []check {
-	checks := slices.Concat(suiteChecks(), t.moduleChecks(), fixedChecks(), t.engineChecks(), platformChecks())
+	checks := slices.Concat(suiteChecks(), t.moduleChecks(), fixedChecks(), t.engineChecks(), t.plantedChecks(), t.platformChecks())
 	for _, folder := range slices.Sorted(maps.Keys(t.packages)) {
 		checks = append(checks, t.packageChecks(folder)...)
 	}
@@ -45,9 +62,12 @@ var alwaysRaced = []string{"pipeline", "wal", "netio", "engine/tests/histories"}
 
 // fixedChecks returns the checks of every run.
 func fixedChecks() []check {
-	checks := []check{{name: "fault injection with lease reads", command: "chaos 1 leases", always: true}}
+	checks := []check{
+		{name: "fault injection with lease reads", command: "chaos 1 leases", always: true, usesCommit: true},
+		{name: "one loopback address", command: "one_loopback", always: true, tests: []string{"internal/loopback", "netio"}},
+	}
 	for _, folder := range alwaysRaced {
-		checks = append(checks, check{name: "race " + folder, command: raceCommand(folder), always: true})
+		checks = append(checks, check{name: "race " + folder, command: raceCommand(folder), always: true, tests: []string{folder}})
 	}
 	return checks
 }
@@ -63,11 +83,13 @@ var (
 	buildSources  = []string{"bench.sh", "cluster_benchmark/{binary_test.go,versus}"}
 )
 
+// suiteChecks returns the checks of the benchmark suite. The tests of the Rust programs and of the
+// report's page open no Millrace node. In every run, go vet checks that they still compile.
 func suiteChecks() []check {
 	return []check{
-		{name: "Rust", command: "rust", watched: below(rustSources...)},
-		{name: "browser", command: "browser", watched: below(reportSources...)},
-		{name: "suite builds", command: "suite_builds", watched: below(buildSources...)},
+		{name: "Rust", command: "rust", watched: below(rustSources...), tests: []string{peersFolder}, opensNoNode: true},
+		{name: "browser", command: "browser", watched: below(reportSources...), tests: []string{"cluster_benchmark/report"}, opensNoNode: true},
+		{name: "suite builds", command: "suite_builds", watched: below(buildSources...), tests: []string{"cluster_benchmark"}, usesCommit: true},
 		{name: "all libraries on hosts", command: "libraries_on_hosts", alone: true},
 	}
 }
@@ -77,9 +99,9 @@ func (t *tree) moduleChecks() (checks []check) {
 	for _, file := range t.modules {
 		own := below(path.Dir(file) + "/")
 		c := check{name: "module " + strings.TrimSuffix(file, "/go.mod"), command: "module " + file, watched: own}
+		c.tests = t.packagesBelow(path.Dir(file))
 		if !strings.HasPrefix(file, peersFolder+"/") { // other libraries take long to build
-			inside := slices.DeleteFunc(slices.Collect(maps.Keys(t.packages)), func(p string) bool { return !own(p + "/") })
-			c.watched = anyOf(own, t.importsOf(inside...))
+			c.watched = anyOf(own, t.importsOf(c.tests...))
 		}
 		checks = append(checks, c)
 	}
@@ -104,15 +126,21 @@ var flowSources = []string{
 
 // engineChecks returns the checks that run the engine in other ways than its tests do.
 func (t *tree) engineChecks() []check {
+	const simulator = "engine/internal/simulation"
 	engine := t.importsOf("cluster_benchmark/upgrade/member")
 	return []check{
-		{name: "upgrades", command: "upgrades", watched: anyOf(engine, below(upgradeSources...))},
-		{name: "scenes", command: "scenes", watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
-		{name: "sites against releases", command: "compared_sites", watched: anyOf(engine, below(siteSources...))},
-		{name: "many sites", command: "many_sites", watched: below(flowSources...)},
-		{name: "invariants", command: "invariants", watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
-		{name: "planted bugs", command: "planted", watched: filesOf("engine/internal/simulation")},
-		{name: "fault injection with groups", command: "chaos 4 default", watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
+		{name: "upgrades", command: "upgrades", tests: []string{"cluster_benchmark/upgrade"},
+			watched: anyOf(engine, below(upgradeSources...))},
+		{name: "scenes", command: "scenes", tests: []string{"internal/scenes"},
+			watched: anyOf(t.importsOf("internal/scenes"), below(sceneSources...))},
+		{name: "sites against releases", command: "compared_sites", tests: []string{"engine/tests/sites"},
+			watched: anyOf(engine, below(siteSources...))},
+		{name: "many sites", command: "many_sites", tests: []string{"engine/tests/sites"}, watched: below(flowSources...)},
+		{name: "invariants", command: "invariants", tests: []string{simulator, "engine/internal/replica"},
+			watched: anyOf(filesOf("engine/consensus"), filesOf("engine/internal/replica"))},
+		{name: "planted bugs", command: "planted", tests: []string{simulator}, watched: filesOf(simulator)},
+		{name: "fault injection with groups", command: "chaos 4 default", usesCommit: true,
+			watched: anyOf(engine, below("cluster_benchmark/chaos/"))},
 		{name: "fault injection with groups and lease reads", command: "chaos 4 leases"},
 		{name: "fault injection", command: "chaos 1 default"},
 		{name: "many histories", command: "many_histories"},
@@ -129,11 +157,13 @@ func isForWindows(file string) bool {
 
 // platformChecks returns the checks for other systems and processors. Most of them
 // install an emulator or build the standard library again, so few files start them.
-func platformChecks() []check {
+func (t *tree) platformChecks() []check {
+	underWine := append(t.packagesBelow("wal"), "netio", "internal/errno", "engine/tests/portable", "cluster_benchmark/cleanup")
 	return []check{
 		{name: "GitHub workflows", command: "workflows", watched: below(".github/")},
-		{name: "tests under Wine", command: "wine_tests", watched: anyOf(isForWindows, below(wineSources...))},
-		{name: "tests as 386", command: "as_386", watched: anyOf(filesOf("codec"), filesOf("internal/sealing"))},
+		{name: "tests under Wine", command: "wine_tests", tests: underWine, watched: anyOf(isForWindows, below(wineSources...))},
+		{name: "tests as 386", command: "as_386", tests: []string{"codec", "internal/sealing", "wal", "wal/snapshot"},
+			watched: anyOf(filesOf("codec"), filesOf("internal/sealing"))},
 		{name: "programs under Wine", command: "wine_programs"},
 		{name: "tests as arm64", command: "as_arm64"},
 		{name: "Linux 6.12", command: "older_kernel"},
@@ -173,6 +203,22 @@ func isSearched(file string) bool {
 // plantedFolders has the planted bugs of the simulator and of the search.
 var plantedFolders = []string{"engine/internal/simulation/{,search/}testdata/planted/"}
 
+// plantedChecks returns the check that the planted bugs still compile, if there are any. One process
+// checks them all, so that it loads each package once.
+func (t *tree) plantedChecks() []check {
+	var watches []watch
+	for folder, p := range t.packages {
+		if p.hasPlantedBugs {
+			// A bug may use a name of an imported package that the sound code doesn't use.
+			watches = append(watches, sourceOf(folder), t.importsOf(folder), below(plantedFolders...))
+		}
+	}
+	if watches == nil {
+		return nil
+	}
+	return []check{{name: "planted bugs compile", command: "planted_compile", watched: anyOf(watches...)}}
+}
+
 // packageChecks returns the checks of one package.
 func (t *tree) packageChecks(folder string) (checks []check) {
 	p := t.packages[folder]
@@ -191,16 +237,14 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 		}
 		checks = append(checks, root)
 	}
-	if p.hasPlantedBugs {
-		// A bug may use a name of an imported package that the sound code doesn't use.
-		checks = append(checks, check{
-			name:    "planted bugs compile in " + folder,
-			command: "planted_compile " + folder,
-			watched: anyOf(sourceOf(folder), t.importsOf(folder), below(plantedFolders...)),
-		})
-	}
 	if tests := p.uses.sampledTests(); tests != "" {
-		checks = append(checks, check{name: "full " + folder, command: "full " + folder + " " + tests, always: true})
+		full := check{name: "full " + folder, command: "full " + folder + " " + tests, always: true}
+		if folder == searchFolder {
+			// Its long form only adds scenarios. Other long forms, and the dense sample of the
+			// sites, choose other cases than the full form.
+			full.includedIn = "long " + folder
+		}
+		checks = append(checks, full)
 	}
 	if p.hasLongForm {
 		long := check{name: "long " + folder, command: "long " + folder}
@@ -222,6 +266,9 @@ func (t *tree) packageChecks(folder string) (checks []check) {
 	}
 	if len(p.fuzzers) > 0 {
 		checks = append(checks, check{name: "fuzz " + folder, command: "fuzz " + folder + " " + strings.Join(p.fuzzers, " ")})
+	}
+	for i := range checks {
+		checks[i].tests = []string{folder}
 	}
 	return checks
 }

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"regexp"
@@ -23,9 +24,11 @@ type pkg struct {
 	hasTests             bool
 	hasLongForm          bool
 	hasPlantedBugs       bool
+	embeds               bool
 	fuzzers              []string
 	rootTests            []string // the tests behind the build tag root
 	uses                 uses     // among the test files
+	reach                reach    // of the test files
 }
 
 // tree has the packages and the module files of the repository.
@@ -40,6 +43,7 @@ var (
 	longForm    = regexp.MustCompile(`testenv\.(Long|Pick|OnlyLong)\b`)
 	fullForm    = regexp.MustCompile(`testenv\.(Full|Sample)[(\[]`)
 	rootTag     = regexp.MustCompile(`(?m)^//go:build root$`)
+	embedding   = regexp.MustCompile(`(?m)^\s*//go:embed\s`)
 	plantedFile = regexp.MustCompile(`(?m)^--- file (.+)$`)
 )
 
@@ -120,11 +124,13 @@ func (t *tree) add(file, text string) error {
 			return fmt.Errorf("%s asks for the full form of the tests; do that in a test file, where the plan can find the tests that differ", file)
 		}
 		p.imports = append(p.imports, imports...)
+		p.embeds = p.embeds || embedding.MatchString(text)
 		return nil
 	}
 	p.testImports = append(p.testImports, imports...)
 	p.hasTests = true
 	p.uses.add(parsed)
+	p.reach.add(parsed)
 	p.hasLongForm = p.hasLongForm || longForm.MatchString(text)
 	p.fuzzers = append(p.fuzzers, namesIn(text, fuzzTarget)...)
 	if rootTag.MatchString(text) {
@@ -162,11 +168,20 @@ func sourceOf(folder string) watch {
 // importsOf watches go.mod, and the code that some packages and their tests import, directly or
 // not.
 func (t *tree) importsOf(folders ...string) watch {
+	imported := t.imported(folders, "")
+	return func(file string) bool {
+		return file == "go.mod" || (path.Ext(file) == ".go" && !isTest(file) && imported[path.Dir(file)])
+	}
+}
+
+// imported returns the packages that some packages and their tests import, directly or not. It
+// doesn't follow imports of the package unused.
+func (t *tree) imported(folders []string, unused string) map[string]bool {
 	imported := map[string]bool{}
 	var visit func(folders []string)
 	visit = func(folders []string) {
 		for _, folder := range folders {
-			if p := t.packages[folder]; p != nil && !imported[folder] {
+			if p := t.packages[folder]; p != nil && !imported[folder] && folder != unused {
 				imported[folder] = true
 				visit(p.imports)
 			}
@@ -178,9 +193,13 @@ func (t *tree) importsOf(folders ...string) watch {
 			visit(p.testImports)
 		}
 	}
-	return func(file string) bool {
-		return file == "go.mod" || (path.Ext(file) == ".go" && !isTest(file) && imported[path.Dir(file)])
-	}
+	return imported
+}
+
+// packagesBelow lists the package in a folder, and those below it.
+func (t *tree) packagesBelow(folder string) []string {
+	all := slices.Sorted(maps.Keys(t.packages))
+	return slices.DeleteFunc(all, func(p string) bool { return !isBelow(p+"/", folder) })
 }
 
 func anyOf(watches ...watch) watch {

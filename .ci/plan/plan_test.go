@@ -63,6 +63,15 @@ func TestFullFormsAlwaysRun(t *testing.T) {
 	}
 }
 
+func TestLongSearchReplacesTheFullOne(t *testing.T) {
+	t.Parallel()
+	s := newSample(t)
+	s.write(searchFolder+"/a_test.go", "package search\nfunc TestA(t *testing.T) { testenv.Full(); testenv.Long() }")
+	s.wantChosen("HEAD", "long "+searchFolder, "scenes")
+	s.commit()
+	s.wantChosen("HEAD", "full "+searchFolder)
+}
+
 func TestSampleOutsideTestFilesIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSample(t)
@@ -93,9 +102,8 @@ func TestWatchesOfThisRepository(t *testing.T) {
 			"{engine/a_test,examples/kv/a}.go"},
 		"many sites": {"{engine/internal/admission/a,engine/internal/replica/relay,engine/consensus/window,pipeline/admit,wal/gather,internal/site/a,engine/tests/sites/a_test}.go",
 			"{engine/internal/replica/reads,engine/consensus/election,pipeline/intake_test,wal/a}.go"},
-		"planted bugs compile in pipeline": {"{pipeline/a.go,codec/a.go,engine/internal/simulation/testdata/planted/a.txt}",
-			"{pipeline/a_test,examples/kv/a}.go"},
-		"planted bugs compile in engine/internal/replica": {"{engine/internal/replica,pipeline}/a.go", "examples/kv/a.go"},
+		"planted bugs compile": {"{engine/internal/replica/a.go,pipeline/a.go,codec/a.go,engine/internal/simulation/testdata/planted/a.txt}",
+			"{pipeline/a_test,cluster_benchmark/report/a}.go"},
 		"upgrades":                {"{engine/a.go,.ci/released}", "engine/a_test.go"},
 		"root wal":                {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},
 		"root engine/tests/crash": {"wal/{,vfs/,snapshot/,internal/new/}a.go", "netio/a.go"},

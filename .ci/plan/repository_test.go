@@ -96,7 +96,7 @@ func (s *sample) plan(o options) string {
 }
 
 // ofEveryRun has the checks that need no change.
-var ofEveryRun = []string{"fault injection with lease reads", "race pipeline", "race wal", "race netio", "race engine/tests/histories"}
+var ofEveryRun = []string{"fault injection with lease reads", "one loopback address", "race pipeline", "race wal", "race netio", "race engine/tests/histories"}
 
 // wantChosen checks that the plan has exactly the wanted checks and those of every run.
 func (s *sample) wantChosen(base string, want ...string) {

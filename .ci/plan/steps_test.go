@@ -37,6 +37,16 @@ func TestSteps(t *testing.T) {
 			`everything=yes; note() { [ $(($1 % 2)) = 1 ]; }; run_plan 1`, 1,
 			"FAILED after Ns in step 'second,fourth' (exit code 1): no tests run",
 		},
+		"a remembered check does not run": {
+			`printf 'a\tfalse\tremembered\nb\tnote 2\n' >"$work/plan"; ` + note + `run_plan 2; notes`, 0,
+			"2\n==> passed after Ns: no tests run; checks remembered: 1",
+		},
+		"only a whole check that has passed is remembered": {
+			note + `planner() { note "$2"; }; touch "$work/start"; everything=yes; ` +
+				`expected() { echo "skipped TestA: only TestScenes runs it"; }; rootless() { expected; echo "skipped TestB: needs root"; }; ` +
+				`printf '%s\t%s\n' a true b expected c rootless d 'left_out x' e false >"$work/plan"; (run_plan 1) || notes`, 0,
+			"a b\n==> passed after Ns: no tests run; left out: x",
+		},
 		"notes from the background": {
 			`f() { left_out a; }; start_background f; join_background; left_out c`, 0,
 			"passed after Ns: no tests run; left out: a, c",
@@ -62,15 +72,36 @@ func TestSteps(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			script := `set -euo pipefail; source .ci/lib/steps.sh; printf %s "$1" >"$work/plan"; ` +
-				c.script + "; complete=yes"
-			bash := exec.Command("bash", "-c", script, "bash", plan)
-			bash.Dir = "../.."
-			out, err := bash.Output()
-			got := regexp.MustCompile(`after \d+s`).ReplaceAllString(string(out), "after Ns")
-			if bash.ProcessState.ExitCode() != c.code || !strings.HasSuffix(got, c.want+"\n") {
-				t.Errorf("%v:\n%swant exit code %d and at the end:\n%s", err, got, c.code, c.want)
+			out, code := runSteps(c.script, plan)
+			got := regexp.MustCompile(`after \d+s`).ReplaceAllString(times.ReplaceAllString(out, ""), "after Ns")
+			if code != c.code || !strings.HasSuffix(got, c.want+"\n") {
+				t.Errorf("exit code %d:\n%swant exit code %d and at the end:\n%s", code, got, c.code, c.want)
 			}
 		})
 	}
+}
+
+// times matches the table of times.
+var times = regexp.MustCompile(`==> steps and checks by time.*\n( *\d+s  .*\n)+`)
+
+// TestTimes moves the clock in steps of thousands of seconds, so that real time changes no order.
+func TestTimes(t *testing.T) {
+	t.Parallel()
+	const script = `SECONDS=1000; step long; SECONDS=9000; step short; lint() { step lint; SECONDS=14000; }; ` +
+		`start_background lint; join_background; SECONDS=11000; step checks; run_plan 1`
+	out, _ := runSteps(script, "a\tfalse\n")
+	want := regexp.MustCompile(`s  check: a \(failed\)\n(.*checks\n)?  1...s  start\n  [12]...s  short\n  [45]...s  lint\n  [78]...s  long\n==> FAILED`)
+	if !want.MatchString(out) {
+		t.Errorf("got:\n%swant a match of %s", out, want)
+	}
+}
+
+// runSteps runs a script with the functions of .ci/run and a plan.
+func runSteps(script, plan string) (out string, code int) {
+	script = `set -euo pipefail; source .ci/lib/steps.sh; source .ci/lib/memory.sh; printf %s "$1" >"$work/plan"; ` +
+		script + "; complete=yes"
+	bash := exec.Command("bash", "-c", script, "bash", plan)
+	bash.Dir = "../.."
+	text, _ := bash.Output() // the exit code tells
+	return string(text), bash.ProcessState.ExitCode()
 }

@@ -33,8 +33,9 @@ func Commit(t *testing.T, checkout, value string) string {
 // Overlay returns a file for the -overlay flag of the go command. It replaces the sources of a
 // checkout, given by its absolute path, with those of a commit, except in the present folders.
 //
-// A second checkout would be simpler, but the build cache knows a package by its directory. With an
-// overlay, versions share the packages that they have in common, and a second run compiles nothing.
+// A second checkout would be simpler, but without -trimpath the build cache knows a package by its
+// directory. With an overlay, versions share the packages that they have in common, and a second
+// run compiles nothing.
 func Overlay(t *testing.T, checkout, commit string, present ...string) string {
 	t.Helper()
 	Command(t, checkout, nil, "git", "rev-parse", "--verify", "--end-of-options", commit+"^{commit}")
