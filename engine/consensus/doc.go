@@ -70,6 +70,7 @@
 //	core.go, dispatch.go     New, Step, and the tables that map role and input or message to a handler
 //	election.go, prevote.go  timeouts, campaigns, votes, pre-votes (thesis 3.4, 3.6, 9.6)
 //	early_campaign.go        campaigns without a timeout: of a former leader, and in a new cluster
+//	turn.go                  how long one node may hold up the others
 //	slow_election.go         elections while syncs take longer than the timeouts
 //	lease.go                 leases, check-quorum, leaders with a hanging disk (4.2.3, 6.2)
 //	replication_leader.go, replication_follower.go   streams and answers; consistency check, truncation, acks (3.5)

@@ -31,7 +31,7 @@ var ErrTermsExhausted = errors.New("terms exhausted")
 var (
 	// ErrNotLeader: only the leader accepts this request.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrInitialized: the node already has a log or a vote.
+	// ErrInitialized: the node already has a log, or has voted in another cluster.
 	ErrInitialized = errors.New("already initialized")
 	// ErrMembership: the requested membership is invalid. The message says why.
 	ErrMembership = errors.New("membership refused")

@@ -30,6 +30,15 @@ func TestInitialize(t *testing.T) {
 	want(t, "again", l.step(Input{Kind: InputInitialize, Membership: testMembership(several, 3)}).Refused, true)
 }
 
+// The candidate may have died before it could send the first entry.
+func TestInitializeAfterAVoteForAFounder(t *testing.T) {
+	l := open(t, 1, codec.LogState{Vote: asked(1, 2)})
+	out := l.step(Input{Kind: InputInitialize, Membership: testMembership(several, 3)})
+	want(t, "refused", out.Refused, false)
+	want(t, "vote", l.c.Vote(), asked(1, 2))
+	want(t, "campaigns at once", l.c.early.wanted, false)
+}
+
 // Initialization is refused if it could overwrite something or the membership is invalid here.
 func TestInitializeIsRefused(t *testing.T) {
 	valid := testMembership(several, 3)
@@ -40,11 +49,12 @@ func TestInitializeIsRefused(t *testing.T) {
 		st   codec.LogState
 		m    *codec.Membership
 	}{
-		"a vote exists":      {1, codec.LogState{Vote: asked(1, 2)}, valid},
-		"a log exists":       {1, logOf(asked(1, 2), valid), valid},
-		"no membership":      {1, codec.LogState{}, nil},
-		"invalid membership": {1, codec.LogState{}, invalid},
-		"not a member":       {9, codec.LogState{}, valid},
+		"a vote for another cluster's node": {1, codec.LogState{Vote: asked(1, 9)}, valid},
+		"a vote for itself":                 {1, codec.LogState{Vote: asked(1, 1)}, valid},
+		"a log exists":                      {1, logOf(asked(1, 2), valid), valid},
+		"no membership":                     {1, codec.LogState{}, nil},
+		"invalid membership":                {1, codec.LogState{}, invalid},
+		"not a member":                      {9, codec.LogState{}, valid},
 	} {
 		l := open(t, test.node, test.st)
 		out := l.step(Input{Kind: InputInitialize, Membership: test.m})

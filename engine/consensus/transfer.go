@@ -384,10 +384,11 @@ type transferBackoff struct {
 	wait time.Duration // delay between the newest attempt and at
 }
 
-// attempted records an attempt. The delay doubles unless the last attempt was long ago.
+// attempted records an attempt. The delay doubles unless the last attempt was long ago. That must be
+// several delays, since a target that keeps failing may lead for some of that time.
 func (p *transferBackoff) attempted(cfg *Config, now Instant) {
 	least := 4 * cfg.ElectionTimeoutMax
-	if p.wait == 0 || now > p.at.Add(p.wait) {
+	if p.wait == 0 || now > p.at.Add(8*p.wait) {
 		p.wait = least
 	} else {
 		p.wait = min(2*p.wait, 64*least)

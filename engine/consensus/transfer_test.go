@@ -212,3 +212,16 @@ func withLearner(m *codec.Membership) *codec.Membership {
 	m.Configs = []codec.VoterConfig{codec.MajorityConfig(m.Configs[0].Voters[:len(m.Nodes)-1]...)}
 	return m
 }
+
+// A preferred node that leads for a while after each transfer, and then fails, is tried ever less often.
+func TestBackoffOutlastsShortLeaderships(t *testing.T) {
+	cfg := &Config{ElectionTimeoutMax: time.Second}
+	var b transferBackoff
+	b.attempted(cfg, 0)
+	for _, doubled := range []time.Duration{8 * time.Second, 16 * time.Second, 32 * time.Second} {
+		b.attempted(cfg, b.at.Add(3*b.wait))
+		want(t, "delay", b.wait, doubled)
+	}
+	b.attempted(cfg, b.at.Add(time.Hour))
+	want(t, "delay after an hour", b.wait, 4*time.Second)
+}

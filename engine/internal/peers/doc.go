@@ -64,6 +64,7 @@
 //     (abandoned.go). A host that learns of its loss in one group recovers in all its groups, even
 //     those that it opens later (groups.go).
 //     Without a membership, it votes only in a group that no other node had before (empty_copy.go).
+//     A learner needs only a quorum that has a leader.
 //     An only voter recovers only if another member leads or campaigns first (only_voter.go).
 //  9. The later recovery wins (engine/consensus/superseded.go). If a cluster that lost its quorum
 //     was recovered twice, from different copies, the nodes of the first recovery take the state of
@@ -76,7 +77,7 @@
 //  12. A lease counts only followers that have agreed to keep it, and a follower holds an early
 //     election only if its leader has said that it has no lease (lease.go).
 //  13. Any start may be a restore (start.go). A node counts in no quorum until the other voters have
-//     answered its Hello, or for half a timeout. It then helps only a log as long as theirs.
+//     answered its Hello. It then helps only a log as long as theirs. Each voter gets one turn.
 //
 // # Situations
 //

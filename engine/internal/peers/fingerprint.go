@@ -124,6 +124,13 @@ func (t *Table) AddVoteInfo(to codec.NodeID, m *codec.Message) {
 	control.VoteInfo{Fingerprint: t.fingerprint, Kind: control.KindOf(t.cfg.Witness)}.AddTo(m)
 }
 
+// VotedInOtherCluster reports whether this node's vote is known to be for a node whose cluster has
+// another fingerprint than the given one.
+func (t *Table) VotedInOtherCluster(fingerprint uint64) bool {
+	theirs := t.find(t.core.Vote().Leader.Node).cluster.fingerprint
+	return theirs != 0 && theirs != fingerprint
+}
+
 // HasAsked reports whether a peer has sent this process a probe, or asked for its vote.
 func (t *Table) HasAsked(id codec.NodeID) bool { return !t.find(id).cluster.candidacy.IsZero() }
 

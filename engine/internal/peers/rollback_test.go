@@ -42,9 +42,10 @@ func TestWhatArrivedSinceTheStartProvesNoRollback(t *testing.T) {
 			store:    fixedStore{epoch: epoch.Number},
 			member:   &fixedMember{status: consensus.Status{LastLog: entry(50), Purged: c.purged}},
 			startLog: entry(10),
-			start:    startState{waits: true},
+			core:     new(consensus.Core),
 			disk:     diskState{epoch: epoch},
 		}
+		table.core.AwaitVoters()
 		epoch.Index = 50
 		if got := table.provesRollback(control.StaleDisk{Remembered: epoch}); got != c.isProven {
 			t.Errorf("after %s, a rollback is proven: %v, want %v", c.name, got, c.isProven)

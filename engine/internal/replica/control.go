@@ -54,6 +54,9 @@ func (p peering) Notice(n event.Notice) {
 
 func (p peering) Refused(id codec.NodeID, cause error) { p.operations.refused(id, cause) }
 
+// Connected implements [peers.Member].
+func (p peering) Connected(id codec.NodeID) bool { return p.streams.ConnectedOn(id, codec.LaneControl) }
+
 func (p peering) Send(stream codec.Lane, packet codec.Packet) {
 	p.streams.Send(stream, &packet, nil)
 }

@@ -177,6 +177,10 @@ func (i Initialize) begin(r *Replica) {
 		r.answerFailed(i.Caller, r.table.Excluded())
 		return
 	}
+	if r.core.Membership() == nil && r.table.VotedInOtherCluster(origin.FingerprintOf(i.Membership)) {
+		r.answerFailed(i.Caller, consensus.ErrInitialized)
+		return
+	}
 	r.Step(consensus.Input{Kind: consensus.InputInitialize, Membership: r.levels.first(i.Membership), Timeout: i.CampaignAfter})
 	switch {
 	case r.failure != nil:

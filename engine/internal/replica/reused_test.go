@@ -29,10 +29,14 @@ func repeatTerm(t *testing.T) (g *group, leader, stale *member) {
 	}
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == stale.id || p.Node == stale.id }
+	g.apart = func(from, to codec.NodeID) bool { return from == stale.id || to == stale.id }
 	g.members[other].inbox.Packets = nil
+	waits := consensus.Input{Kind: consensus.InputSwitch, Switches: consensus.Switches{NoElections: true}}
+	g.members[other].inbox.Requests = []Request{Command{&answers{}, waits}}
 	leader.MemoryGroup.Submit(&codec.LogWrite{Seq: leader.written + 1, HasTruncate: true, Truncate: kept.Index})
 	leader.restart(func(state *codec.LogState) { state.Vote, state.Commit = vote, 0 })
 	g.until("the copy is elected", func() bool { return leader.Status().Established })
+	g.apart = nil
 	if vote := leader.Status().Vote; vote != stale.Status().Vote {
 		t.Fatalf("the leader has vote %v, want %v", vote, stale.Status().Vote)
 	}

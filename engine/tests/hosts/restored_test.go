@@ -228,3 +228,40 @@ func testRestoredOnlyVoter(t *testing.T) {
 		}
 	}
 }
+
+// TestRestoredHostReplacesADeadVoter in a group that it never had. The dead voter can't report.
+func TestRestoredHostReplacesADeadVoter(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		const own, other = 2, 1
+		h := testbed.StartHosts(t, own)
+		must := func(errs ...error) {
+			t.Helper()
+			if err := errors.Join(errs...); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.Initialize(own)
+		h.Write(0, own, "before the copy")
+		dir, older := filepath.Join(h.Dir, "2"), filepath.Join(h.Dir, "older")
+		must(h.Hosts[1].Close(), os.CopyFS(older, os.DirFS(dir)))
+
+		// The other group has the voters 1, 3 and 4, of which the last is dead from the start.
+		all, dead := h.Members, engine.Node{ID: 4, Address: loopback.Address(t)}
+		h.OpenGroup(0, other)
+		h.OpenGroup(2, other)
+		must(h.Rafts[0][other].Initialize(h.Context(), engine.NewMembership(all.Nodes[0], all.Nodes[2], dead)))
+		h.Write(0, other, "without host 2")
+
+		h.Open(1, own)
+		time.Sleep(10 * time.Second)
+		must(h.Hosts[1].Close(), os.RemoveAll(dir), os.Rename(older, dir))
+		h.Open(1, own)
+		time.Sleep(10 * time.Second)
+
+		h.OpenGroup(1, other)
+		h.Lead(0, other)
+		_, err := h.Rafts[0][other].ChangeMembership(h.Context(), engine.AddVoter(all.Nodes[1]), engine.Remove(dead.ID))
+		must(err, h.Hosts[2].Close())
+		h.Write(1, other, "with host 2")
+	})
+}

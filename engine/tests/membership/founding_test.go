@@ -317,3 +317,35 @@ func testFirstNodeLosesItsDiskInAClusterThatHasGrown(t *testing.T) {
 		t.Fatalf("%v, want an IncarnationError for node 1", err)
 	}
 }
+
+// TestFirstLeaderDiesBeforeItsFirstAppend: the others have voted for it, but have no log.
+func TestFirstLeaderDiesBeforeItsFirstAppend(t *testing.T) {
+	for name, isSame := range map[string]bool{"same membership": true, "another membership": false} {
+		testbed.RunVirtually(t, name, func(t *testing.T) {
+			c := testbed.New(t, testbed.Options{Nodes: 3, Cables: true})
+			first := engine.NewMembership(c.Add(1), c.Add(2), c.Add(3))
+			c.Cables.Delay(1, 2)
+			c.Cables.Delay(1, 3)
+			if err := c.Nodes[1].Initialize(t.Context(), first); err != nil {
+				t.Fatal(err)
+			}
+			testbed.Until(t, "the votes", func() bool { return c.Nodes[2].Metrics().Term > 0 && c.Nodes[3].Metrics().Term > 0 })
+			c.Cables.Part([]codec.NodeID{1}, []codec.NodeID{2, 3})
+			c.Close(1)
+
+			if !isSame {
+				other := engine.NewMembership(first.Nodes[:2]...)
+				if err := c.Nodes[2].Initialize(t.Context(), other); err == nil {
+					t.Error("a node begins another cluster than the one in which it has voted")
+				}
+				return
+			}
+			for id := codec.NodeID(2); id <= 3; id++ {
+				if err := c.Nodes[id].Initialize(t.Context(), first); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.Propose("without the first node")
+		})
+	}
+}

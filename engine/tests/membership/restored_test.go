@@ -82,3 +82,50 @@ func TestNodeRestoredToBeforeAReplacementRecovers(t *testing.T) {
 		}
 	})
 }
+
+// Both followers are restored. The leader runs and accepts their connections, but its own take longer
+// than an election.
+func TestRestoredNodesWaitForAConnectedVoter(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
+		running := c.Leader().NodeID()
+		others := c.Others(running)
+		restores := []func(){backUp(t, c, others[0]), backUp(t, c, others[1])}
+		c.Propose("acknowledged")
+		for _, restore := range restores {
+			restore()
+		}
+		c.Cables.Silent.Store(true)
+		for _, id := range others {
+			c.Cables.CutOneWay(running, id)
+			c.Open(id)
+		}
+		time.Sleep(5 * time.Second)
+		for _, id := range others {
+			if leader, known := c.Nodes[id].Leader(); known && leader.ID != running {
+				t.Fatalf("node %d follows node %d, which lacks an acknowledged write", id, leader.ID)
+			}
+		}
+		c.Cables.Heal()
+		c.Propose("next")
+		c.Agree(2)
+	})
+}
+
+// The same voter never answers. Nothing was restored, so the other two must go on without it.
+func TestSilentVoterHasOneTurn(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Cables: true})
+		c.Cables.Silent.Store(true)
+		for id := codec.NodeID(1); id <= 2; id++ {
+			c.Cables.CutOneWay(3, id)
+			c.Close(id)
+		}
+		c.Open(1)
+		c.Open(2)
+		time.Sleep(5 * c.Configs[1].ElectionTimeoutMax)
+		if err := askReady(t, c.Nodes[1]); err != nil {
+			t.Error(err)
+		}
+	})
+}
