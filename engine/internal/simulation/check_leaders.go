@@ -63,6 +63,7 @@ func (k *checker) elected(n *node, have *seen) {
 	k.leasesOver(n)
 	have.ledBefore = false
 	n.notePreserved()
+	n.program.led = n.program.led || n.program.other
 	have.lead = leading{since: n.now, first: n.status.LastLog.Index, stamps: map[codec.NodeID]consensus.Instant{},
 		reads: map[asking][]consensus.Instant{}}
 	// Voters answer a new leader after a sync. Only the time that its own campaign or a late answer
@@ -110,9 +111,10 @@ func (k *checker) mayLead(n *node, have *seen) bool {
 
 func (k *checker) leading(n *node, have *seen) {
 	st, l, m := &n.status, &have.lead, &n.in.Message
-	// A late answer counts as of the previous step. The timers are due in the step after the last one.
+	// A late answer counts as of the previous step. The timers are due in the step after the last one;
+	// see [checker.timersAfterRound].
 	timersRan := !n.in.Late
-	if timersRan && n.now > have.deadline && time.Duration(n.now-have.deadline) > n.s.shape.heartbeat {
+	if timersRan && have.missedByPause(n) && time.Duration(n.now-have.deadline) > n.s.shape.heartbeat {
 		l.grace = max(l.grace, n.now.Add(2*n.s.shape.heartbeat))
 		n.waitingSince = min(n.now, n.waitingSince+(n.now-have.deadline)) // a pause is not the disk's fault
 	}
@@ -143,6 +145,19 @@ func (k *checker) leading(n *node, have *seen) {
 		return
 	}
 	k.s.violate("node %d leads, though it is no voter of the committed membership %v", n.id, describe(have.member))
+}
+
+// missedByPause reports whether the process really stood still when its timer was due. The core
+// can only infer that.
+func (have *seen) missedByPause(n *node) bool { return n.resumedAt >= have.deadline }
+
+// timersAfterRound checks a leader whose round has ended with a late answer. Whatever the member takes
+// for late, a timer that is due must not be left for later.
+func (k *checker) timersAfterRound(n *node, have *seen) {
+	if n.leads() && n.in.Late && n.work.Deadline > n.now && !have.missedByPause(n) {
+		k.quorum(n, have)
+		k.stall(n)
+	}
 }
 
 // stall checks that a leader steps down if its disk makes no progress.

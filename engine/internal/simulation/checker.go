@@ -376,6 +376,7 @@ func (k *checker) round(n *node) {
 			n.out.Commit, n.status.LastLog)
 	}
 	have.fed = n.fed
+	k.timersAfterRound(n, have)
 	k.checkTimeKept(n)
 	k.checkTicks(n)
 	g := n.member.Gauges(n.now)

@@ -84,6 +84,15 @@ var classNames = [ClassEnd]string{"loss", "duplicate", "replay", "delay", "clog"
 
 func (c Class) changesMembership() bool { return c >= ClassLearner && c <= ClassRefusable }
 
+// hinders reports whether a class can lose a message, or stop a node or its disk.
+func (c Class) hinders() bool {
+	switch c {
+	case ClassDuplicate, ClassReplay, ClassDelay, ClassBurst, ClassClock, ClassReversion, ClassSetBack, ClassHeartbeat, ClassRefusable:
+		return false
+	}
+	return true
+}
+
 // String returns the class's name, as [ParseClass] accepts it.
 func (c Class) String() string {
 	if c < ClassEnd {

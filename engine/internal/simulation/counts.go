@@ -20,6 +20,15 @@ const (
 	CountSlowElections              // leaders that were elected while syncs took longer than the election timeout
 	CountRaises                     // memberships that raised the level of a cluster
 
+	// The second ending.
+
+	CountEndured         // groups whose core kept committing
+	CountCoreTooSmall    // groups whose core needed another node, as the manual says
+	CountFlappingLeaders // groups that were slow under a leader whose links came and went
+	CountLastingDeaths   // lives that a crash loop has ended
+	CountLastingHangs    // hosts that were frozen, or whose disk or state machines hung
+	CountLastingLinks    // hosts with faulty links
+
 	// Clients.
 
 	CountEntries    // committed entries

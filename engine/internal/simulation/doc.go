@@ -23,6 +23,7 @@
 //	go test -timeout 0 ./engine/internal/simulation -run Seeds -seeds 20000 -first 1000 -v
 //	go test -timeout 0 ./engine/internal/simulation -run Seeds -seeds 1000 -groups -1 -v
 //	go test -timeout 0 ./engine/internal/simulation -run 'Seeds$' -seeds 1000 -ondisk -v
+//	go test -timeout 0 ./engine/internal/simulation -run 'Seeds$' -seeds 1000 -lasting -v
 //	go test ./engine/internal/simulation -run Planted -planted all -v
 //
 // A failing seed prints the command that repeats it, and one for a smaller run that fails too
@@ -31,7 +32,8 @@
 //
 // The second command runs two to four groups on the same hosts. The third gives all nodes a state
 // machine that keeps its own state, may sync in the background, and loses unsynced changes when it
-// restarts. testdata/planted contains bugs as text replacements. The last command builds each with
+// restarts. The fourth has the second ending. testdata/planted contains bugs as text replacements.
+// The last command builds each with
 // go test -overlay and reports after how many seeds it is found. A bug outside the simulator's
 // reach names the test that finds it instead.
 //
@@ -94,6 +96,12 @@
 // the quorum needs a follower that lacks purged entries, during a restore or after the leader's
 // crash. A suite also fails if some class of faults occurred too rarely.
 //
+// The second ending heals only a core of hosts that is a quorum. The others keep faults for ever:
+// crash loops of any period, deaths at each step of a start or on becoming leader, states that never
+// load, hung disks, frozen processes, and links that flap, reset or work one way. The core must
+// commit within twenty maximum election timeouts, and for half of the time after that. It is excused
+// only where docs/design.md, "One turn for each node", says so.
+//
 // # Exceptions
 //
 // No check is ever switched off. A disk that is restored from an older copy can break a [Promise],
@@ -139,6 +147,7 @@
 //	checker.go, check_*.go    the checks; history.go: the committed entries that they compare with
 //	excuses.go, limits.go     the exceptions
 //	heal.go, hangs.go, overload.go, backlog.go, rotten.go, lost_entries.go   the end of a run, in a healthy cluster
+//	lasting.go, lasting_faults.go   the second ending, with faults that go on outside a core
 //	slow_restore.go           the same, for a follower whose Restore takes long
 //	stalled.go                the same, for a leader that can't replicate
 //	slow_disks.go             the same, for an election while syncs are slow

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 )
@@ -69,13 +70,32 @@ func (n *node) noteHindrances() {
 		if _, isMember := s.check.newest().Node(o.id); !isMember {
 			return false
 		}
-		isCut := func(l *link) bool { return l.cuts > 0 || l.clogged > s.now || l.slow > s.now }
+		isCut := func(l *link) bool { return l.cuts > 0 || l.clogged > s.now }
 		isStuck := !o.up || o.paused > s.now || o.disk.until > s.now
 		return o != n && (isStuck || isCut(s.net.link(n.id, o.id)) || isCut(s.net.link(o.id, n.id)))
 	}
 	for i := range n.lapses {
 		l := &n.lapses[i]
 		l.hindered = l.hindered || l.faults != s.faults.struck() || slices.ContainsFunc(s.nodes, isOutOfReach)
+	}
+}
+
+// noteDelay is called with the latency of each message. The manual lets a restored node wait a turn
+// for a connected voter, which spans a few round trips of an election timeout each. So only a
+// slower link is out of reach.
+func (s *cluster) noteDelay(from, to *host, latency time.Duration) {
+	if latency <= from.s.shape.timeout/2 {
+		return
+	}
+	for _, g := range s.groups {
+		if g.node(from.id) == nil || g.node(to.id) == nil {
+			continue
+		}
+		for _, n := range g.nodes {
+			for i := range n.lapses {
+				n.lapses[i].hindered = true
+			}
+		}
 	}
 }
 
@@ -133,7 +153,8 @@ func (k *checker) excusesEntry(nodes, electors []*node, e ghostEntry) bool {
 }
 
 // hasVoterWith reports whether a voter that counts has an entry on its disk. If not, nobody can
-// bring it back. A node is a voter if it takes itself for one, or has yet to learn that it is one.
+// bring it back. A node is a voter if it takes itself for one, or has yet to learn that it is one. A
+// running learner will do too, if it knows that the entry is committed.
 func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
 		have := k.seen[n.id] // nil before its first start
@@ -141,7 +162,8 @@ func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 			return false
 		}
 		isVoterIn := func(m *codec.Membership) bool { return m != nil && m.IsVoter(n.id) }
-		return isVoterIn(have.member) || isVoterIn(k.newest())
+		tells := n.up && k.s.member(n) && have.commit >= e.id.Index
+		return isVoterIn(have.member) || isVoterIn(k.newest()) || tells
 	})
 }
 

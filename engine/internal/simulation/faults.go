@@ -144,10 +144,11 @@ func (f *faults) init(s *run) {
 
 func (f *faults) count(c Class) { f.injected[c]++ }
 
-// struck returns how many faults have been injected, other than restores of disks.
+// struck returns how many faults have been injected that may keep a node from answering. Delays
+// count by their length instead; see [cluster.noteDelay].
 func (f *faults) struck() (n int) {
 	for c, count := range f.injected {
-		if c := Class(c); c != ClassReversion && c != ClassSetBack {
+		if c := Class(c); c.hinders() {
 			n += count
 		}
 	}

@@ -29,20 +29,7 @@ func (s *cluster) heal() {
 	if s.over() {
 		return
 	}
-	s.tracef("all faults end")
-	s.healing = true
-	for _, a := range s.hosts {
-		for _, b := range s.hosts {
-			if l := s.net.links[[2]codec.NodeID{a.id, b.id}]; l != nil {
-				l.cuts, l.clogged, l.slow = 0, 0, 0
-			}
-		}
-	}
-	for _, g := range s.groups {
-		for _, n := range g.nodes {
-			n.endFaults()
-		}
-	}
+	s.endFaults()
 	for _, g := range s.groups {
 		g.recover()
 	}
@@ -66,15 +53,58 @@ func (s *cluster) heal() {
 	last.electOnSlowDisks()
 }
 
-// recover expects a healthy group after the faults.
-func (s *run) recover() {
+// endFaults ends the faults of all hosts and links, and starts the nodes that are down.
+func (s *cluster) endFaults() {
+	s.tracef("all faults end")
+	s.healing = true
+	for _, a := range s.hosts {
+		for _, b := range s.hosts {
+			if l := s.net.links[[2]codec.NodeID{a.id, b.id}]; l != nil {
+				l.cuts, l.clogged, l.slow = 0, 0, 0
+			}
+		}
+	}
+	for _, g := range s.groups {
+		for _, n := range g.nodes {
+			n.endFaults()
+		}
+	}
+}
+
+// healAfterEnduring ends the lasting faults too, and checks that no write of that time is lost.
+func (s *cluster) healAfterEnduring() {
 	if s.over() {
 		return
 	}
-	if s.lacksQuorum() {
+	s.endFaults()
+	for _, g := range s.groups {
+		for _, n := range g.nodes {
+			n.free()
+		}
+	}
+	for _, g := range s.groups {
+		if g.keepsQuorum() {
+			g.await("equal logs after the lasting faults", g.settled)
+			g.freshWrite()
+			g.await("equal logs in the end", g.settled)
+			g.finally()
+		}
+	}
+}
+
+// keepsQuorum reports whether the run goes on, and enough nodes are left for that.
+func (s *run) keepsQuorum() bool {
+	if !s.over() && s.lacksQuorum() {
 		if s.abandoned = s.limitReached(); s.abandoned == LimitNone {
 			s.violate("too many nodes were lost for %v", describe(s.check.newest()))
 		}
+	}
+	return !s.over()
+}
+
+// recover expects a healthy group after the faults.
+func (s *run) recover() {
+	if !s.keepsQuorum() {
 		return
 	}
 	if s.trial != nil {
@@ -154,10 +184,9 @@ func (s *run) await(what string, so func() bool) {
 	}
 }
 
-// runUntil runs until so is true, no events are left, or the time for a recovery is over. A node
-// that must catch up from the beginning gets enough time to receive every frame.
+// runUntil runs until so is true, no events are left, or the time for a recovery is over.
 func (s *run) runUntil(so func() bool) {
-	end := s.now + healTimeouts*2*int64(s.shape.timeout) + int64(len(s.check.pasts))*int64(8*s.shape.delay+8*s.shape.flush)
+	end := s.now + healTimeouts*2*int64(s.shape.timeout) + int64(s.catchUpTime())
 	next := s.now
 	s.loop(func() bool {
 		if s.now < next {
@@ -168,6 +197,11 @@ func (s *run) runUntil(so func() bool) {
 		}
 		return so() || s.now > end
 	})
+}
+
+// catchUpTime is enough for a node to receive every frame from the beginning.
+func (s *run) catchUpTime() time.Duration {
+	return time.Duration(len(s.check.pasts)) * 8 * (s.shape.delay + s.shape.flush)
 }
 
 // lacksQuorum reports whether too few nodes are left for the newest membership.

@@ -39,6 +39,7 @@ type host struct {
 	ownLog             bool          // its program opens the log, so that it may have the snapshots of another one
 	repaired           bool          // its disk was that of another host, which has set its data aside
 	repairAttempts     int           // that have failed
+	fate               fate          // outside the core of the second ending
 	image              *image        // an older copy of its disk
 	restored           bool          // from such a copy, perhaps before some of its nodes were added
 	toldInAnyGroup     bool          // of the last restore, by a peer
@@ -109,7 +110,7 @@ func (h *host) start() {
 	d := h.disk
 	cfg := h.storageConfig(d.mount())
 	h.s.counts[startCount(&cfg.WAL)]++
-	if h.s.faults.cutsOpen() {
+	if h.s.faults.cutsOpen() || (h.fate.inOpen && h.rng.IntN(2) == 0) {
 		d.armCut(h.s.faults.rolls[ClassPowerCut], 16, false)
 	}
 	d.cutRepair()
@@ -137,6 +138,9 @@ func (h *host) start() {
 		h.logRefused(err)
 	case !h.isLone():
 		h.openAll()
+	}
+	if h.up && h.fate.born != nil {
+		h.fate.born()
 	}
 }
 

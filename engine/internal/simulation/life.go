@@ -54,13 +54,15 @@ func (n *node) begin() error {
 	}
 	n.applier, n.fed = n.current.Applier, n.member.Given()
 	n.up, n.host.up = true, true
-	n.load = n.s.faults.reading()
+	if n.load = n.s.faults.reading(); n.fate.neverLoads {
+		n.hang()
+	}
 	st := &d.log
 	n.s.tracef("node %d starts, life %d, last entry %v, vote %v", n.id, n.life, n.ghost.disk.last(), st.Vote)
 	n.s.note(20, uint64(n.id), uint64(n.ghost.disk.last().Index))
 	n.s.check.started(n, st)
 	// A founder repeats the initialization if a crash lost the membership before it was durable.
-	if n.begins == initializes && !n.wiped && st.Vote.IsZero() && len(st.Frames) == 0 {
+	if n.begins == initializes && !n.wiped && len(st.Frames) == 0 {
 		n.initialize()
 	}
 	if n.rng.IntN(4) == 0 {

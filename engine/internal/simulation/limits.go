@@ -220,6 +220,8 @@ func (s *run) waitsInVain(n *node) bool {
 		return !s.canSupply(publishedStatus.Floor.Entry) || s.onlyRejectedSupply(n, publishedStatus.Floor.Entry)
 	case len(n.core.MembershipsInForce()) == 0:
 		return s.noLeaderWithoutEmptyCopies()
+	case !slices.ContainsFunc(append(s.inForceOrFirst(), n.core.MembershipsInForce()...), func(m *codec.Membership) bool { return m.IsVoter(n.id) }):
+		return false // a learner needs only a quorum
 	}
 	return slices.ContainsFunc(n.member.Unreported(), func(id codec.NodeID) bool { return s.node(id).lost() })
 }

@@ -93,6 +93,20 @@ func (t *lanes) Send(lane codec.Lane, packets []codec.Packet) {
 	}
 }
 
+// Connected reports whether the control stream has a connection, as a transport may. It can't tell
+// that of the others.
+func (t *lanes) Connected(id codec.NodeID, lane codec.Lane) bool {
+	to := t.s.host(id)
+	if lane != codec.LaneControl {
+		return true
+	}
+	if to == nil || !to.up || t.s.net.link(t.id, id).cuts > 0 {
+		return false
+	}
+	known := to.known[t.id]
+	return known.IsZero() || known == t.incarnation // otherwise the peer refuses the handshake
+}
+
 // envelope is a message in flight, with the sender's data from the connection's handshake and the
 // dialed address.
 type envelope struct {
@@ -158,6 +172,7 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	} else if e.kind == codec.MessageTransfer {
 		at += int64(f.campaignDelay())
 	}
+	w.s.noteDelay(n.host, to, time.Duration(at-w.s.now))
 	bad := f.corrupts(b)
 	if bad == nil {
 		bad = f.forges(b, p.Frame.Meta())

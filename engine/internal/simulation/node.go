@@ -72,9 +72,11 @@ type thisLife struct {
 	left          []*call        // whose callers no longer wait
 	brokenStreams []brokenStream // whose connections have ended
 
-	due       bool              // a round is scheduled
-	overslept bool              // the next round follows a pause
-	armed     consensus.Instant // when its timer fires
+	due        bool              // a round is scheduled
+	overslept  bool              // the next round follows a pause
+	idleRounds int               // successive rounds that asked for another one at once
+	resumedAt  consensus.Instant // when the last pause ended
+	armed      consensus.Instant // when its timer fires
 
 	machine  machine
 	fed      codec.Index
@@ -145,13 +147,12 @@ type biography struct {
 
 // lastRound describes a node's newest round, which may be that of an earlier life.
 type lastRound struct {
-	now        consensus.Instant
-	read       *replica.Inbox
-	work       replica.Work
-	in         *consensus.Input  // of the newest step
-	out        *consensus.Output // of the newest step
-	status     consensus.Status
-	idleRounds int // successive rounds that asked for another one at once
+	now    consensus.Instant
+	read   *replica.Inbox
+	work   replica.Work
+	in     *consensus.Input  // of the newest step
+	out    *consensus.Output // of the newest step
+	status consensus.Status
 }
 
 // Limits in bytes for what waits in a node, or in all nodes of a host, small so that they are
@@ -209,7 +210,7 @@ func (n *node) round(life int) {
 	n.now = n.clock.local(n.s.now)
 	n.s.note(10, uint64(n.id))
 	if n.overslept {
-		n.overslept = false
+		n.overslept, n.resumedAt = false, n.now
 		for range n.s.faults.bursts() { // after a pause, timers may fire before the waiting messages are read
 			n.take(&replica.Inbox{})
 		}
@@ -344,9 +345,11 @@ func (n *node) Stepped(*consensus.Input, *consensus.Output) {
 		n.s.check.checkVersionRaise(n, members, n.core.Membership())
 		n.s.faults.killAfterChange(n)
 	}
-	if before.Role != consensus.Leader && n.status.Role == consensus.Leader {
+	elected := before.Role != consensus.Leader && n.status.Role == consensus.Leader
+	if elected {
 		n.s.faults.isolateNewLeader(n)
 	}
+	n.meetFate(elected)
 	n.snapshotAndPurge(&before)
 }
 

@@ -72,7 +72,7 @@ func (k *checker) hears(n *node, have *seen) {
 // incarnation. After the faults, operators may let a node listen at its address in any membership.
 func (n *node) finds(peer codec.NodeID) bool {
 	o := n.s.host(peer)
-	if !o.incarnation.IsZero() && !n.admits(peer, o.incarnation) {
+	if o.up && !n.admits(peer, o.incarnation) {
 		return false
 	}
 	return n.s.healing || n.named[peer] == o.address || n.heard[peer] == o.address

@@ -47,8 +47,8 @@ func TestPlantedApply(t *testing.T) {
 var plantedDefault = []string{"late_completion", "message_checksum", "no_directory_sync", "joint_by_last"}
 
 // TestPlantedAreFound builds the simulator with each of its planted bugs and expects some seed to
-// fail. Bugs named groups_* need several groups to show, and those named ondisk_* state machines on
-// disk.
+// fail. Bugs named groups_* need several groups to show, those named ondisk_* state machines on
+// disk, and those named lasting_* the second ending.
 func TestPlantedAreFound(t *testing.T) {
 	switch {
 	case *findFlag:
@@ -101,7 +101,8 @@ func flagsToSearch(p planted.Bug, first, count int) []string {
 		groups = -1
 	}
 	return []string{"-test.timeout", "20m", "-test.run", "^TestSeeds$", "-test.failfast", "-find", "-first", fmt.Sprint(first),
-		"-seeds", fmt.Sprint(count), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_"))}
+		"-seeds", fmt.Sprint(count), "-groups", fmt.Sprint(groups), fmt.Sprint("-ondisk=", strings.HasPrefix(p.Name, "ondisk_")),
+		fmt.Sprint("-lasting=", strings.HasPrefix(p.Name, "lasting_"))}
 }
 
 // savedSeeds returns the seed that found each bug in the run of -plantedsaved. If it still does,

@@ -22,6 +22,7 @@ import (
 type program struct {
 	other  bool // not that of all others
 	before bool // it once ran the other one
+	led    bool // with the other one, so that the log has its results
 	split  bool // the node has reported in this life that states differ
 	life   int  // of split
 }
@@ -146,7 +147,7 @@ func (s *run) awaitSameVersion() {
 // unnoticed reports whether a member runs the other program although it could have been noticed.
 func (s *run) unnoticed() bool {
 	odd := s.nodeWithOtherVersion()
-	if odd == nil || !s.member(odd) || s.misrecorded {
+	if odd == nil || !s.member(odd) || s.shape.compare == contract.CompareOff || odd.program.led {
 		return false
 	}
 	reported := func(n *node) bool { return n != nil && n.program.split && n.program.life == n.life }

@@ -27,6 +27,9 @@ type Options struct {
 	// OnDisk lets all state machines keep their own state, as a [contract.Adopter]. It is not for
 	// use with Tested.
 	OnDisk bool
+	// Lasting selects the second ending, in which faults go on outside a core. It is not for use
+	// with Tested.
+	Lasting bool
 	// Tested, unless nil, is a user's state machine that the run tests in a small cluster.
 	Tested *Tested
 	// Trace, unless nil, receives a line about every step.
@@ -63,6 +66,7 @@ type cluster struct {
 	groups    []*run
 	net       network
 	healing   bool
+	lasting   *lasting       // nil before the second ending
 	jobs      []*task        // that have begun and not ended
 	awake     *snapshotFiles // whose job is taking a step, or nil
 	abandoned Limit
@@ -126,7 +130,12 @@ func Run(opts Options) (result Result) {
 	}()
 	s.begin()
 	s.loop(func() bool { return s.events >= s.shape.events })
-	s.heal()
+	if opts.Lasting {
+		s.endure()
+		s.healAfterEnduring()
+	} else {
+		s.heal()
+	}
 	return result
 }
 

@@ -23,6 +23,7 @@ const (
 	streamAdmin
 	streamGroup
 	streamTested
+	streamLasting
 	streamClasses      = 1000
 	streamClassesDrawn = 2000
 )

@@ -65,6 +65,9 @@ func (o *Options) Command() string {
 	if o.OnDisk {
 		b.WriteString(" -ondisk")
 	}
+	if o.Lasting {
+		b.WriteString(" -lasting")
+	}
 	if len(o.Without) > 0 {
 		var names []string
 		for _, c := range o.Without {

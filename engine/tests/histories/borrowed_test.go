@@ -3,6 +3,7 @@ package histories
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"testing/synctest"
@@ -117,9 +118,9 @@ func (c *cluster) checkAllFree(when string) {
 		return
 	}
 	for began := time.Now(); ; c.pause(time.Millisecond + time.Since(began)/2) {
-		c.stepLeaders()
+		leaks := c.stepLeaders()
 		synctest.Wait()
-		leaks := c.findLeaks()
+		leaks = append(leaks, c.findLeaks()...)
 		if len(leaks) == 0 {
 			break
 		}
@@ -132,16 +133,25 @@ func (c *cluster) checkAllFree(when string) {
 }
 
 // stepLeaders has the leaders read their mail. At rest they leave the answers to one heartbeat there
-// until they send the next, so with several groups some mailbox is nearly always in use.
-func (c *cluster) stepLeaders() {
+// until they send the next, so with several groups some mailbox is nearly always in use. It reports
+// a mailbox that holds more than that.
+func (c *cluster) stepLeaders() (leaks []string) {
 	for _, m := range c.audited {
 		if leader, _ := m.Leader(); leader.ID != m.NodeID() || m.isClosed.Load() {
 			continue
+		}
+		synctest.Wait()
+		node := object{name: "engine.Raft", value: reflect.ValueOf(m.Raft)}
+		held, peers := node.amount("live.Box.mail.Inbox.Packets"), len(m.Membership().Nodes)-1
+		if held > int64(peers) {
+			leaks = append(leaks, fmt.Sprintf("leader %d has left %d packets in its mailbox, want one from each of %d peers at most",
+				m.NodeID(), held, peers))
 		}
 		if err := m.Inspect(c.t.Context(), func(*engine.View) {}); err != nil {
 			c.failf("inspect node %d: %v", m.NodeID(), err)
 		}
 	}
+	return leaks
 }
 
 func (c *cluster) findLeaks() []string {

@@ -206,3 +206,7 @@ func (n *node) Send(lane codec.Lane, packets []codec.Packet) {
 		n.sent = append(n.sent, packet{Packet: packets[i], lane: lane, senderCommit: n.member.Commit()})
 	}
 }
+
+// Connected says that no voter has accepted a connection. A node that starts then waits least for the
+// answers, which leaves the most runs to try.
+func (n *node) Connected(_ codec.NodeID, lane codec.Lane) bool { return lane != codec.LaneControl }
