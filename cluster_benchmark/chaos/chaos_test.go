@@ -64,11 +64,11 @@ func TestSyncsAreCounted(t *testing.T) {
 	}
 }
 
-// TestClusterKeepsItsPromises leaves the other two faults to [TestSyncsAreCounted] and
-// [TestSeveralGroups], unless the long form runs.
+// TestClusterKeepsItsPromises leaves two faults to [TestSyncsAreCounted] and [TestSeveralGroups],
+// and the crash loop to whole runs, unless the long form runs.
 func TestClusterKeepsItsPromises(t *testing.T) {
 	t.Parallel()
-	keepsItsPromises(t, true, setting.NetPlain, testenv.Pick([]string{"kill-all"}, []string{"kill-leader", "kill-all", "exchange"})...)
+	keepsItsPromises(t, true, setting.NetPlain, testenv.Pick([]string{"kill-all"}, []string{"kill-leader", "kill-all", "crash-loop", "exchange"})...)
 }
 
 // TestSeveralGroups: each node is a host, and the checks are made for each group, whose faults name

@@ -23,6 +23,7 @@ func Kinds() []*Kind {
 		hosts("kill-minority", "a minority of the nodes gets SIGKILL", aMinority, testbed.Killed),
 		hosts("kill-majority", "a majority of the nodes gets SIGKILL", aMajority, testbed.Killed),
 		dark(hosts("kill-all", "all nodes get SIGKILL at once", everybody, testbed.Killed)),
+		{Name: "crash-loop", About: "the leader gets SIGKILL again and again, soon after each start; the others must take writes meanwhile", inject: crashLoop},
 		hosts("halt-leader", "the leader gets SIGSTOP for longer than an election takes", theLeader, testbed.Halted),
 
 		links("cut-leader", "the leader is cut off from all other nodes", cut, func(s *injection) (string, []testbed.Direction) {
@@ -177,6 +178,36 @@ func flapping(ctx context.Context, s *injection) (string, healer, error) {
 		s.hits += <-ended
 		return nil
 	}, nil
+}
+
+// loopCrashesMin is how often a crash loop kills its node at least.
+const loopCrashesMin = 6
+
+// crashLoop kills the leader, and each of its next lives within two election timeouts. The loop goes
+// on until a write is acknowledged while that node is down, which only the others can do.
+func crashLoop(ctx context.Context, s *injection) (string, healer, error) {
+	if s.minority() == 0 {
+		return "", nil, fmt.Errorf("the other nodes are no majority: %w", testbed.ErrCantTry)
+	}
+	whom := hostNames(theLeader(s))
+	for began := time.Now(); ctx.Err() == nil; {
+		if err := s.kill(s.leader); err != nil {
+			return whom, nil, err
+		}
+		s.hits++
+		hold(ctx, electionMin/10) // for the answers that are under way
+		before := s.clients.acknowledged()
+		hold(ctx, time.Duration(s.random.Int64N(int64(electionMin/2))))
+		othersWrite := s.clients.acknowledged() > before
+		if err := s.start(s.leader); err != nil || (othersWrite && s.hits >= loopCrashesMin) {
+			return whom, nil, err
+		}
+		if time.Since(began) > patience {
+			return whom, nil, fmt.Errorf("%w: the others took no write in %v of a crash loop on %s", ErrBroken, patience, whom)
+		}
+		hold(ctx, time.Duration(s.random.Int64N(int64(2*electionMin))))
+	}
+	return whom, nil, nil
 }
 
 // starveMax bounds the wait for a node to notice that its disk is full. It must first use up the

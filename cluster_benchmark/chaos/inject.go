@@ -37,10 +37,11 @@ type healer func(context.Context) error
 // injection holds the state of one injection of a fault.
 type injection struct {
 	*cluster
-	random *rand.Rand
-	group  *group // the group that leader faults target
-	leader int    // host of that group's leader when the fault began
-	hits   int
+	clients *clients
+	random  *rand.Rand
+	group   *group // the group that leader faults target
+	leader  int    // host of that group's leader when the fault began
+	hits    int
 }
 
 // shuffled returns the hosts in random order.
@@ -165,7 +166,7 @@ const holdMin, holdMax = 3 * electionMin, 6 * electionMin
 // the nodes, since faults tend to concentrate them on a few.
 func (s *injector) target(ctx context.Context) (on injection, err error) {
 	groups := s.f.groups
-	on = injection{cluster: s.f, random: s.random, group: groups[s.random.IntN(len(groups))]}
+	on = injection{cluster: s.f, clients: s.clients, random: s.random, group: groups[s.random.IntN(len(groups))]}
 	for _, n := range s.f.numbers() {
 		if len(groups) > 1 && err == nil {
 			err = s.f.ask(ctx, n, groups[0], "spreading the leaders", func(ctx context.Context, c *member.Client) error { return c.Spread(ctx) })
