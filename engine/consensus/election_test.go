@@ -309,3 +309,16 @@ func TestGrantEndsTheLease(t *testing.T) {
 	want(t, "by transfer", l.only(out.AfterFlush).Status, codec.StatusOK)
 	want(t, "another one", l.only(l.voteRequest(asked(4, 2), first).AfterFlush).Status, codec.StatusOK)
 }
+
+// A node whose requests are lost may still refuse the others. If it kept raising its term, each of
+// those refusals would end a campaign.
+func TestUnansweredCandidateStopsRaisingItsTerm(t *testing.T) {
+	l := openOf(t, 1, one, codec.Vote{})
+	for range 10 {
+		l.campaign()
+	}
+	want(t, "vote", l.c.vote, asked(unansweredMax, 1))
+
+	l.hear(2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, PreVote: true})
+	want(t, "vote once a quorum answers", l.campaign(), asked(unansweredMax+1, 1))
+}

@@ -146,6 +146,7 @@ func TestThesis34SplitVote(t *testing.T) {
 	timeouts := map[time.Duration]bool{}
 	for term := codec.Term(1); term <= 50; term++ {
 		want(t, "vote", l.campaign(), asked(term, 1))
+		l.hear(2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, Vote: asked(term, 2)})
 		d := l.c.election.timeout
 		if d < testTimeout || d >= testTimeouts {
 			t.Fatalf("timeout %v, want one in [%v, %v)", d, testTimeout, testTimeouts)
