@@ -322,3 +322,19 @@ func TestUnansweredCandidateStopsRaisingItsTerm(t *testing.T) {
 	l.hear(2, codec.Message{Kind: codec.MessageVoteReply, Status: codec.StatusRefused, PreVote: true})
 	want(t, "vote once a quorum answers", l.campaign(), asked(unansweredMax+1, 1))
 }
+
+// A candidate may die after each of its wins, before any follower has heard it.
+func TestOneCandidateRestartsTheTimeoutForOneTurn(t *testing.T) {
+	l := openOf(t, 1, one, codec.Vote{})
+	end := l.now.Add(l.c.cfg.Turn() + testTimeouts)
+	for term := codec.Term(10); l.c.Status().Elections == 0; term += 10 {
+		if l.now > end.Add(testTimeout) {
+			t.Fatalf("no campaign after a turn and a timeout, with vote %v", l.c.vote)
+		}
+		want(t, "answer", l.only(l.voteRequest(asked(term, 2), first).AfterFlush).Status, codec.StatusOK)
+		l.flush()
+		l.now = l.now.Add(testTimeout / 2)
+		l.step(Input{Kind: InputTick})
+	}
+	want(t, "the candidate has had its turn", l.now >= end.Add(-testTimeouts), true)
+}

@@ -384,11 +384,14 @@ type transferBackoff struct {
 	wait time.Duration // delay between the newest attempt and at
 }
 
-// attempted records an attempt. The delay doubles unless the last attempt was long ago. That must be
-// several delays, since a target that keeps failing may lead for some of that time.
-func (p *transferBackoff) attempted(cfg *Config, now Instant) {
-	least := 4 * cfg.ElectionTimeoutMax
-	if p.wait == 0 || now > p.at.Add(8*p.wait) {
+// attempted records an attempt. The delay doubles unless the last attempt was long ago. If the last
+// leader has failed, that must be several delays, since a target may lead for some of that time.
+func (p *transferBackoff) attempted(cfg *Config, now Instant, afterFailure bool) {
+	least, remembered := 4*cfg.ElectionTimeoutMax, p.wait
+	if afterFailure {
+		remembered *= 8
+	}
+	if p.wait == 0 || now > p.at.Add(remembered) {
 		p.wait = least
 	} else {
 		p.wait = min(2*p.wait, 64*least)
@@ -430,7 +433,7 @@ func (c *Core) transferToPreferred() {
 	if !preferred || !c.caughtUp(next) || !c.responsive(next) {
 		return
 	}
-	backoff.attempted(&c.cfg, c.now)
+	backoff.attempted(&c.cfg, c.now, !c.election.byTransfer)
 	const waitUntilReady = false
 	c.beginTransfer(next.node, c.cfg.ElectionTimeoutMin, waitUntilReady)
 	l.transfer.stalled = backoff == &c.stallBackoff

@@ -217,11 +217,14 @@ func withLearner(m *codec.Membership) *codec.Membership {
 func TestBackoffOutlastsShortLeaderships(t *testing.T) {
 	cfg := &Config{ElectionTimeoutMax: time.Second}
 	var b transferBackoff
-	b.attempted(cfg, 0)
+	b.attempted(cfg, 0, true)
 	for _, doubled := range []time.Duration{8 * time.Second, 16 * time.Second, 32 * time.Second} {
-		b.attempted(cfg, b.at.Add(3*b.wait))
+		b.attempted(cfg, b.at.Add(3*b.wait), true)
 		want(t, "delay", b.wait, doubled)
 	}
-	b.attempted(cfg, b.at.Add(time.Hour))
+	clean := b
+	clean.attempted(cfg, b.at.Add(3*b.wait), false)
+	want(t, "delay after a clean restart", clean.wait, 4*time.Second)
+	b.attempted(cfg, b.at.Add(time.Hour), true)
 	want(t, "delay after an hour", b.wait, 4*time.Second)
 }

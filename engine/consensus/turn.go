@@ -26,12 +26,20 @@ type succession struct {
 	last codec.LeaderID
 	// until is the end of the turn of a leader that has succeeded itself.
 	until Instant
+	// candidate is the node of this node's last vote, if that is not committed. candidateUntil is the
+	// end of its turn.
+	candidate      codec.NodeID
+	candidateUntil Instant
 }
 
 // noteVote is called with each new vote of this node.
 func (s *succession) noteVote(c *Core, v codec.Vote) {
 	switch {
-	case !v.Committed || v.Leader == s.last:
+	case !v.Committed:
+		if v.Leader.Node != s.candidate {
+			s.candidate, s.candidateUntil = v.Leader.Node, c.now.Add(c.cfg.Turn())
+		}
+	case v.Leader == s.last:
 	case v.Leader.Node == s.last.Node:
 		*s = succession{last: v.Leader, until: c.now.Add(c.cfg.Turn())}
 	default:
@@ -39,13 +47,17 @@ func (s *succession) noteVote(c *Core, v codec.Vote) {
 	}
 }
 
+// waitsForCandidate reports whether the candidate that has this node's vote gets a whole timeout to
+// win. One that dies each time before it is heard as leader must not restart that timeout for ever.
+func (s *succession) waitsForCandidate(c *Core) bool { return c.now < s.candidateUntil }
+
 // hasHadItsTurn reports whether a candidate has just succeeded itself, and must let the others try.
 // That doesn't apply if they need its vote anyway.
-func (c *Core) hasHadItsTurn(candidate codec.NodeID) bool {
+func (c *Core) hasHadItsTurn(request *Input) bool {
 	s, m := &c.succession, c.members.membership
-	if c.now >= s.until || candidate != s.last.Node || m == nil {
+	if c.now >= s.until || request.Peer != s.last.Node || request.Needed || m == nil {
 		return false
 	}
-	isOther := func(id codec.NodeID) bool { return id != candidate }
+	isOther := func(id codec.NodeID) bool { return id != request.Peer && !c.IgnoresVotes(id) }
 	return CanElect(m, isOther) && CanCommit(m, isOther)
 }

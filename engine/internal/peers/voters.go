@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 )
 
 // Rules 8 and 13 ask the voters, but an older copy may not know them all. So a peer with a later
@@ -42,4 +43,11 @@ func (t *Table) isLaterVoter(id codec.NodeID) bool {
 func (t *Table) isVoterAnywhere(id codec.NodeID) bool {
 	isVoter := func(m *codec.Membership) bool { return m.IsVoter(id) }
 	return slices.ContainsFunc(t.core.MembershipsInForce(), isVoter) || t.isLaterVoter(id)
+}
+
+// Needs reports whether this node and the connected voters form no quorum without a peer.
+func (t *Table) Needs(peer codec.NodeID) bool {
+	m := t.core.Membership()
+	isOther := func(id codec.NodeID) bool { return id == t.cfg.Node || (id != peer && t.member.Connected(id)) }
+	return m != nil && !(consensus.CanElect(m, isOther) && consensus.CanCommit(m, isOther))
 }

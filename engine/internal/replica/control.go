@@ -61,6 +61,9 @@ func (p peering) Send(stream codec.Lane, packet codec.Packet) {
 	p.streams.Send(stream, &packet, nil)
 }
 
+// AwaitsVoters reports whether this member has just started, and still waits for the other voters.
+func (r *Replica) AwaitsVoters() bool { return r.table.AwaitsVoters() }
+
 // Unreported returns the voters that this member, which was restored, has yet to hear.
 func (r *Replica) Unreported() []codec.NodeID { return r.table.Unreported() }
 

@@ -23,6 +23,8 @@ type fate struct {
 	steps int
 	// asLeader makes it die soon after it has become a leader.
 	asLeader bool
+	// unheard loses all that it sends from then on.
+	unheard bool
 	// inOpen lets the power fail while it opens its log.
 	inOpen bool
 	// neverLoads hangs its state machines from their start.
@@ -119,6 +121,7 @@ func (l *lasting) crashLoop(h *host) {
 	steps, stride := 1+r.IntN(40), r.IntN(2)
 	l.s.tracef("node %d is in a crash loop of kind %d: it lives for %v or %d steps, and is down for %v", h.id, ends, lives, steps, down)
 	h.fate.inOpen, h.fate.asLeader = r.IntN(4) == 0, ends == 2
+	h.fate.unheard = h.fate.asLeader && power
 	h.fate.born = func() {
 		switch life := h.life; ends {
 		case 0:
@@ -150,8 +153,24 @@ func (n *node) meetFate(elected bool) {
 	switch {
 	case f.steps == 0:
 		s.lasting.after(0, die)
+	case f.unheard && elected:
+		s.lasting.cutOff(n.host, 1)
+		s.lasting.after(2*s.shape.flush, func() {
+			die()
+			s.lasting.cutOff(n.host, -1)
+		})
 	case f.asLeader && elected:
 		s.lasting.after(exponential(s.lasting.r, 2*(s.shape.delay+s.shape.flush)), die)
+	}
+}
+
+// cutOff adds to the cuts of all links from a host.
+func (l *lasting) cutOff(h *host, by int) {
+	for _, o := range l.s.hosts {
+		if o != h {
+			x := l.s.net.link(h.id, o.id)
+			x.cuts = max(0, x.cuts+by)
+		}
 	}
 }
 

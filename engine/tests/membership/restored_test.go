@@ -129,3 +129,40 @@ func TestSilentVoterHasOneTurn(t *testing.T) {
 		}
 	})
 }
+
+// A rolling restart must not close the next node while this one still holds back its vote.
+func TestStartedNodeIsReadyOnceItVotes(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 5})
+		others := c.Others(c.Leader().NodeID())
+		c.Close(others[0])
+		c.Close(others[1])
+		began := time.Now()
+		c.Open(others[1])
+		for askReady(t, c.Nodes[others[1]]) != nil && time.Since(began) < time.Minute {
+			time.Sleep(time.Millisecond)
+		}
+		timeout := c.Configs[others[1]].ElectionTimeoutMin
+		if took := time.Since(began); took < timeout || took > 2*timeout {
+			t.Errorf("it is ready after %v, want just over %v", took, timeout)
+		}
+	})
+}
+
+// With a voter down, the other follower can't do without a leader that restarts again and again.
+func TestNeededLeaderReturnsWhileAVoterIsDown(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.NoTransferOnClose = true }})
+		leader := c.Leader().NodeID()
+		c.Close(c.Others(leader)[0])
+		for restart := range 4 {
+			c.Close(leader)
+			began := time.Now()
+			c.Open(leader)
+			c.Propose("x")
+			if took, most := time.Since(began), c.Configs[leader].ElectionTimeoutMax; took > most {
+				t.Errorf("restart %d: a write after %v, want one within %v", restart, took, most)
+			}
+		}
+	})
+}
