@@ -138,8 +138,8 @@ type watch struct {
 	// leadership and applied describe the newest leader at the last tick.
 	leadership codec.LeaderID
 	applied    codec.Index
-	// firstLeadership is the one that has committed first.
-	firstLeadership codec.LeaderID
+	// ledSince is when that leadership was first seen.
+	ledSince int64
 	// outage sums the gaps between writes that were longer than a sound leader needs.
 	outage time.Duration
 	done   bool
@@ -159,7 +159,7 @@ func (w *watch) tick() {
 	interval, longest := s.shape.timeout/2, 2*s.shape.timeout
 	commits := w.hasCommitted()
 	if commits && w.first == 0 {
-		w.first, w.last, w.firstLeadership = s.now, s.now, w.leadership
+		w.first, w.last = s.now, s.now
 	}
 	gap := time.Duration(s.now - max(w.last, w.began))
 	// No node can tell a leader that pauses for less than a timeout from a sound one.
@@ -202,16 +202,21 @@ func (w *watch) hasCommitted() bool {
 	w.open = slices.DeleteFunc(w.open, func(number uint64) bool { return ops[number].outcome != waiting })
 	if l := w.s.newestLeader(); l != nil && l.status.Established {
 		commits = commits || (l.status.Vote.Leader == w.leadership && l.appliedTo() > w.applied)
+		if l.status.Vote.Leader != w.leadership {
+			w.ledSince = w.s.now
+		}
 		w.leadership, w.applied = l.status.Vote.Leader, l.appliedTo()
 	}
 	return commits
 }
 
-// keepsFlappingLeader reports whether one node has led throughout, although its links come and go. A
-// quorum has then answered it within each timeout, and the manual says that it stays.
+// keepsFlappingLeader reports whether one leadership has lasted since the shortest watch would have
+// ended, although the leader's links come and go. A quorum has then answered it within each timeout,
+// and the manual says that it stays.
 func (w *watch) keepsFlappingLeader() bool {
-	l := w.s.newestLeader()
-	return l != nil && l.fate.flaps && l.status.Vote.Leader == w.firstLeadership && w.s.now-w.last < int64(2*patienceTimeouts*w.s.shape.timeout)
+	l, longest := w.s.newestLeader(), int64(2*w.s.shape.timeout)
+	stays := l != nil && l.status.Vote.Leader == w.leadership && w.ledSince <= w.first+watchedTimeoutsMin*longest
+	return stays && l.fate.flaps && w.s.now-w.last < patienceTimeouts*longest
 }
 
 func (w *watch) offerWrites() {
@@ -248,7 +253,8 @@ func (s *run) needsOutsider(healed core) string {
 	waits := func(n *node) bool {
 		status := n.member.PublishedStatus()
 		isVoter := slices.ContainsFunc(s.inForceOrFirst(), func(m *codec.Membership) bool { return m.IsVoter(n.id) })
-		return status.BelowFloor && isVoter && (status.Floor.Entry.IsZero() || !supplies(status.Floor.Entry))
+		hasCause := s.hasLostEntries() || s.hasFloorOfStray(n)
+		return status.BelowFloor && isVoter && hasCause && (status.Floor.Entry.IsZero() || !supplies(status.Floor.Entry))
 	}
 	hasState := func(n *node) bool { return n.canSupply(codec.LogID{}) && !n.status.WantsSnapshot }
 	switch {
@@ -260,7 +266,7 @@ func (s *run) needsOutsider(healed core) string {
 		return "none of its voters has a membership and a state" // docs/data.md, "Damaged snapshots"
 	case slices.ContainsFunc(inCore, func(n *node) bool { return n.witness && !supplies(n.status.LastLog) }):
 		return "a witness has an entry that its voters lack" // engine.Config.Witness
-	case s.hasLostEntries() && slices.ContainsFunc(inCore, waits):
+	case slices.ContainsFunc(inCore, waits):
 		return "a floor waits for its operator" // docs/data.md, "Older copies"
 	}
 	return ""
