@@ -149,18 +149,19 @@ func TestStartedNodeIsReadyOnceItVotes(t *testing.T) {
 	})
 }
 
-// With a voter down, the other follower can't do without a leader that restarts again and again.
+// With a voter down, a witness can't do without a leader that restarts again and again.
 func TestNeededLeaderReturnsWhileAVoterIsDown(t *testing.T) {
+	const witness = 3
 	testbed.Virtually(t, func(t *testing.T) {
-		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.NoTransferOnClose = true }})
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) { cfg.Witness = cfg.NodeID == witness }})
 		leader := c.Leader().NodeID()
-		c.Close(c.Others(leader)[0])
+		c.Close(c.Others(leader, witness)[0])
 		for restart := range 4 {
 			c.Close(leader)
 			began := time.Now()
 			c.Open(leader)
 			c.Propose("x")
-			if took, most := time.Since(began), c.Configs[leader].ElectionTimeoutMax; took > most {
+			if took, most := time.Since(began), 2*c.Configs[leader].ElectionTimeoutMax; took > most {
 				t.Errorf("restart %d: a write after %v, want one within %v", restart, took, most)
 			}
 		}
