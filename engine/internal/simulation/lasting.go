@@ -186,6 +186,8 @@ func (w *watch) tick() {
 	case watched >= watchedTimeoutsMax*longest && w.keepsFlappingLeader():
 		w.done = true
 		s.counts[CountFlappingLeaders]++
+	case watched >= watchedTimeoutsMax*longest && w.isExcused():
+		w.done = true
 	case watched >= watchedTimeoutsMax*longest:
 		w.fail(fmt.Sprintf("has no writes for %.1f of %d election timeouts", float64(outage)/float64(longest), watchedTimeoutsMax))
 	default:

@@ -150,8 +150,8 @@ func (w *network) send(n *node, lane codec.Lane, p *codec.Packet) {
 	}
 	e := &envelope{from: n.id, to: p.Node, lane: lane, number: c.number, life: n.host.life, incarnation: n.incarnation, address: n.address,
 		dialed: to.address, meant: to.incarnation, bytes: b, kind: p.Message.Kind}
-	if e.meant.IsZero() {
-		e.meant = n.known[p.Node] // it is down and may return with another disk
+	if known := n.known[p.Node]; e.meant.IsZero() || (!to.up && !known.IsZero()) {
+		e.meant = known // it is down, and may return with a disk that the sender refuses
 	}
 	if l.cuts > 0 || f.loses(lane) || !n.finds(p.Node) || w.stall.drops(n, lane, p) {
 		w.sever(n.id, p.Node, lane)
