@@ -80,8 +80,10 @@ func TestEveryDialedStreamChecksTheCertificate(t *testing.T) {
 			}
 			a, address := start(t, tlsConfig(t, 1), newSink()), claimsNode2(t, config)
 			a.SetPeers([]codec.Node{{ID: 2}}) // without an address, so that only the test dials
+			// The peer's own streams belong to their goroutines.
+			idle := a.newPeer(codec.Node{ID: 2}, a.peer(2).where)
 			for id := codec.LaneControl; id < codec.LaneEnd; id++ {
-				if _, err := a.peer(2).streams[id].connectTo(t.Context(), address); !errors.Is(err, want) {
+				if _, err := idle.streams[id].connectTo(t.Context(), address); !errors.Is(err, want) {
 					t.Errorf("%v stream: %v, want %v", id, err, want)
 				}
 			}
