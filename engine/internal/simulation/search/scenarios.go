@@ -183,7 +183,7 @@ var ofSeconds = []Scenario{
 	// Logs that a cluster has given up.
 	{Name: "forked", cluster: repeating, start: copied + "write2 elect3 talk13 restore1 wait1 talk12", heals: true, bounds: bounds{closes: 1}},
 	{Name: "forked-early", cluster: three, start: copied + "write2 elect3 talk13 restore1 talk12", heals: true, bounds: bounds{closes: 1}},
-	{Name: "reused", cluster: repeating, start: "backup2 wait2 talk12 write2 split21.1 restore2 wait2 talk23", heals: true, bounds: bounds{writes: 2, ticks: 1}},
+	{Name: "reused", cluster: repeating, start: "backup2 wait2 wait2 talk12 write2 split21.1 restore2 wait2 wait2 talk23", heals: true, bounds: bounds{writes: 2, ticks: 1}},
 	{Name: "abandoned", cluster: three, start: abandoning, heals: true, bounds: bounds{closes: 1}},
 	{Name: "abandoned-later", cluster: three, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
 	{Name: "abandoned-later-witness", cluster: withWitness, start: abandoningLater + "close1 close3", heals: true, bounds: bounds{closes: 1}},
@@ -214,7 +214,7 @@ var ofMinutes = []Scenario{
 	{Name: "restore", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "restore-backup", cluster: three, start: backedUp, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 1}},
 	{Name: "restore-witness", cluster: withWitness, start: backedUp, heals: true, bounds: bounds{writes: 1, restores: 2}},
-	{Name: "restore-resume", cluster: three, start: "backup2 wait2 talk12 write2 write2 talk12 restore2 wait2", heals: true, bounds: bounds{writes: 2, splits: 1}},
+	{Name: "restore-resume", cluster: three, start: "backup2 wait2 wait2 talk12 write2 write2 talk12 restore2 wait2 wait2", heals: true, bounds: bounds{writes: 2, splits: 1}},
 	{Name: "restore-split", cluster: three, start: copied, bounds: bounds{writes: 1, elections: 1, restores: 1, splits: 1}},
 	{Name: "restore-majority", cluster: three, start: copied, heals: true, bounds: bounds{writes: 1, elections: 1, restores: 2}},
 	{Name: "restore-term", cluster: threeByTerm, start: copied, heals: true, bounds: bounds{elections: 2, restores: 1}},
