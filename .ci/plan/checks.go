@@ -46,8 +46,8 @@ func withoutIncluded(checks []check) []check {
 // checks lists all checks, in the order in which they start. Those with long builds come first, so
 // that the workers end together.
 //
-// A wide change starts every check that watches a file, and must still pass within 50 minutes on
-// two cores with cold caches. Measure a check before you give it a watch.
+// A wide change starts every check that watches a file. That should take at most 50 minutes on two
+// cores with cold caches, so measure a check before you give it a watch.
 func (t *tree) checks() []check {
 	checks := slices.Concat(suiteChecks(), t.moduleChecks(), fixedChecks(), t.engineChecks(), t.plantedChecks(), t.platformChecks())
 	for _, folder := range slices.Sorted(maps.Keys(t.packages)) {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/internal/calls"
 )
 
@@ -195,7 +196,7 @@ func (p *plan) check(m *engine.Metrics) error {
 		return refusedf("without nodes %v the cluster would have no voter", p.leaves)
 	}
 	heard := hears(m)
-	if p.force || len(p.leaves) == 0 || p.next.Validate() != nil || hasQuorum(&p.next, heard) { // the engine says what is invalid
+	if p.force || len(p.leaves) == 0 || p.next.Validate() != nil || consensus.HasQuorum(&p.next, heard) { // the engine says what is invalid
 		return nil
 	}
 	class, silent := engine.ClassRefused, []engine.NodeID(nil)

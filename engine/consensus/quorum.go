@@ -137,6 +137,11 @@ func CanElect(m *codec.Membership, allowed func(codec.NodeID) bool) bool {
 	return includesQuorum(m, allowed, ElectionQuorum)
 }
 
+// HasQuorum reports whether the allowed members can work alone: they can both elect and commit.
+func HasQuorum(m *codec.Membership, allowed func(codec.NodeID) bool) bool {
+	return CanElect(m, allowed) && CanCommit(m, allowed)
+}
+
 func includesQuorum(m *codec.Membership, allowed func(codec.NodeID) bool, use QuorumUse) bool {
 	e := newElectorate(0, m, codec.LogID{})
 	has := make([]bool, len(m.Nodes))

@@ -59,5 +59,5 @@ func (c *Core) hasHadItsTurn(request *Input) bool {
 		return false
 	}
 	isOther := func(id codec.NodeID) bool { return id != request.Peer && !c.IgnoresVotes(id) }
-	return CanElect(m, isOther) && CanCommit(m, isOther)
+	return HasQuorum(m, isOther)
 }

@@ -49,5 +49,5 @@ func (t *Table) isVoterAnywhere(id codec.NodeID) bool {
 func (t *Table) Needs(peer codec.NodeID) bool {
 	m := t.core.Membership()
 	isOther := func(id codec.NodeID) bool { return id == t.cfg.Node || (id != peer && t.member.Connected(id)) }
-	return m != nil && !(consensus.CanElect(m, isOther) && consensus.CanCommit(m, isOther))
+	return m != nil && !consensus.HasQuorum(m, isOther)
 }

@@ -323,7 +323,7 @@ func (r *Replica) setPublishedStatus(now PublishedStatus) {
 // else nil.
 func (r *Replica) Absent() (absent []codec.NodeID) {
 	m := r.core.Membership()
-	if m == nil || (consensus.CanElect(m, r.Hears) && consensus.CanCommit(m, r.Hears)) {
+	if m == nil || consensus.HasQuorum(m, r.Hears) {
 		return nil
 	}
 	for _, n := range m.Nodes {

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/consensus"
 )
 
 // lasting causes the faults that go on outside a core.
@@ -66,11 +65,6 @@ func (l *lasting) end() {
 
 // strike gives a host a fault of its process, of its links, or both.
 func (l *lasting) strike(h *host) {
-	for _, n := range h.members {
-		// The manual says that a node without pre-votes disrupts the others.
-		n.switches = consensus.Switches{}
-		n.s.admin.put(n, consensus.Input{Kind: consensus.InputSwitch}, func(bool, error) {})
-	}
 	kind := l.r.IntN(4)
 	if kind > 0 {
 		l.strikeProcess(h)
