@@ -2,6 +2,7 @@ package identity
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
@@ -31,32 +32,53 @@ func (m *Metadata) Floor(state *codec.LogState) Floor {
 // floorTermMax is the term of [consensus.MoreThanAny] as a [floorRecord] holds it.
 const floorTermMax = 1<<48 - 1
 
+// floorNodeBetween stands for the node of a floor while its term changes. With its own checksum, the
+// floor is that at the end of the old term. With another, it is that at the beginning of the new one.
+const floorNodeBetween codec.NodeID = math.MaxUint64
+
 // SaveFloor stores the floor of a restored disk; zero clears it. A log ID needs two records. If a
-// crash comes between them, the floor keeps the node ID of the previous one, and so does not fall
-// below that. Versions up to 0.9 notice it by the checksum.
+// crash comes between them, the floor must not fall below the previous one. Nor may it exceed the
+// new one, or the node would refuse the very leader that has its entry.
 func (m *Metadata) SaveFloor(floor codec.LogID) {
 	self := m.registry.self
+	saveLeader := func(of codec.LogID) {
+		m.write(self, &floorLeaderRecord{node: uint64(of.Leader.Node), checksum: floorChecksum(of)}, ignored)
+	}
+	old, _ := m.floorRecords()
+	termRises := old.Leader.Term < floor.Leader.Term || old.Leader.Term == floorTermMax
+	if termRises && old.Leader.Node > floor.Leader.Node && floor.Index > 0 {
+		old.Leader.Node = floorNodeBetween
+		saveLeader(old)
+	}
 	m.write(self, &floorRecord{term: uint64(floor.Leader.Term), index: uint64(floor.Index)}, ignored)
-	m.write(self, &floorLeaderRecord{node: uint64(floor.Leader.Node), checksum: floorChecksum(floor)}, ignored)
+	saveLeader(floor)
 }
 
-func (m *Metadata) savedFloor() codec.LogID {
+// floorRecords returns what the two records say, and whether they were written together.
+func (m *Metadata) floorRecords() (floor codec.LogID, match bool) {
 	var entry floorRecord
 	var leader floorLeaderRecord
 	r := m.registry
 	r.mu.Lock()
-	hasEntry := m.read(r.self, &entry)
+	defer r.mu.Unlock()
+	if !m.read(r.self, &entry) {
+		return codec.LogID{}, true
+	}
 	m.read(r.self, &leader)
-	r.mu.Unlock()
-	floor := codec.LogID{
+	floor = codec.LogID{
 		Leader: codec.LeaderID{Term: codec.Term(entry.term), Node: codec.NodeID(leader.node)},
 		Index:  codec.Index(entry.index),
 	}
+	return floor, leader.checksum == floorChecksum(floor)
+}
+
+func (m *Metadata) savedFloor() codec.LogID {
+	floor, match := m.floorRecords()
 	switch {
-	case !hasEntry:
-		return codec.LogID{}
-	case entry.term == floorTermMax:
+	case floor.Leader.Term == floorTermMax:
 		return consensus.MoreThanAny
+	case floor.Leader.Node == floorNodeBetween && !match:
+		floor.Leader.Node = 0
 	}
 	return floor
 }

@@ -58,8 +58,7 @@ func TestFormer(t *testing.T) {
 	}
 }
 
-// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group, and half of a change
-// keeps its term and index.
+// TestFloorOfARestoredDisk: it outlives restarts and the removal of its group.
 func TestFloorOfARestoredDisk(t *testing.T) {
 	t.Parallel()
 	first := codec.LogID{Leader: codec.LeaderID{Term: 7, Node: 1<<63 + 5}, Index: 90}
@@ -85,13 +84,51 @@ func TestFloorOfARestoredDisk(t *testing.T) {
 		check("a whole one", first)
 		metadata().Registry().Forget(group)
 		check("after a removal", first)
-		half()
-		check("half of the next one", codec.LogID{Leader: codec.LeaderID{Term: 8, Node: first.Leader.Node}, Index: 95})
 		metadata().write(1, &floorRecord{term: uint64(consensus.MoreThanAny.Leader.Term)}, ignored)
 		check("half of an unknown one", consensus.MoreThanAny)
 		metadata().SaveFloor(consensus.MoreThanAny)
 		check("an unknown one", consensus.MoreThanAny)
 		metadata().SaveFloor(codec.LogID{})
 		check("cleared", codec.LogID{})
+	}
+}
+
+// crashingLog loses all records after some.
+type crashingLog struct {
+	Log
+	left int
+}
+
+func (l *crashingLog) RememberPeer(key codec.NodeID, value codec.Incarnation, done func(error)) {
+	if l.left--; l.left >= 0 {
+		l.Log.RememberPeer(key, value, done)
+	}
+}
+
+// Wherever two crashes cut two changes, the floor stays between the old and the new one.
+func TestInterruptedFloorStaysBetween(t *testing.T) {
+	t.Parallel()
+	var floors []codec.LogID // ascending
+	for i := range 9 {
+		leader := codec.LeaderID{Term: codec.Term(7 + i/3), Node: []codec.NodeID{2, 2, 5}[i%3]}
+		floors = append(floors, codec.LogID{Leader: leader, Index: codec.Index(90 + i)})
+	}
+	for first := range floors {
+		for second := first + 1; second < len(floors); second++ {
+			for third := second; third < len(floors); third++ {
+				for cuts := range 16 {
+					log, before := wal.NewMemory(), floors[first]
+					NewMetadata(1, log, nil).SaveFloor(before)
+					for i, next := range []codec.LogID{floors[second], floors[third]} {
+						NewMetadata(1, &crashingLog{log, cuts >> (2 * i) & 3}, nil).SaveFloor(next)
+						got := NewMetadata(1, log, nil).savedFloor()
+						if got.Compare(floors[first]) < 0 || got.Compare(next) > 0 {
+							t.Fatalf("from %v to %v, with cuts %04b: the floor is %v", before, next, cuts, got)
+						}
+						before = got
+					}
+				}
+			}
+		}
 	}
 }
