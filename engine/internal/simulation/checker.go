@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/internal/origin"
 )
 
 // checker compares all nodes, over all their lives, with Raft's guarantees. Each check looks only
@@ -164,14 +165,16 @@ func (k *checker) step(n *node) {
 }
 
 // mayLookMalformed reports whether the message of a step may acknowledge an entry that its leader
-// lacks: one of an earlier cluster or of another history, or one that the leader has forgotten.
+// lacks: one of an earlier cluster, of another history or of another import, or one that the leader has
+// forgotten.
 func (k *checker) mayLookMalformed(n *node) bool {
 	if n.in.Kind != consensus.InputMessage {
 		return false
 	}
 	id := n.in.Message.Log
 	lost := k.historyWith(id, n) != nil && !k.historyOf(n).has(id)
-	return k.s.node(n.in.Peer).fromEarlierCluster || lost || k.excusesLogID(n, id.Leader)
+	otherImport := origin.IsImport(id) && !n.core.Holds(id)
+	return k.s.node(n.in.Peer).fromEarlierCluster || lost || otherImport || k.excusesLogID(n, id.Leader)
 }
 
 // wrote checks log matching (Raft figure 3). f is the frame with the entries, before the chain of

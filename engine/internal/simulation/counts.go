@@ -24,7 +24,7 @@ const (
 
 	CountEndured         // groups whose core kept committing
 	CountCoreTooSmall    // groups whose core needed another node, as the manual says
-	CountFlappingLeaders // groups that were slow under a leader whose links came and went
+	CountFlappingLeaders // groups that were slow under a leader that needed links which came and went
 	CountLastingDeaths   // lives that a crash loop has ended
 	CountLastingHangs    // hosts that were frozen, or whose disk or state machines hung
 	CountLastingLinks    // hosts with faulty links

@@ -140,9 +140,10 @@ type watch struct {
 	applied    codec.Index
 	// ledSince is when that leadership was first seen.
 	ledSince int64
-	// outage sums the gaps between writes that were longer than a sound leader needs.
-	outage time.Duration
-	done   bool
+	// outage sums the gaps between writes that were longer than a sound leader needs, except for
+	// those in overFlappingLinks.
+	outage, overFlappingLinks time.Duration
+	done                      bool
 }
 
 func (s *run) watchWrites(healed core) *watch {
@@ -158,14 +159,18 @@ func (w *watch) tick() {
 	s := w.s
 	interval, longest := s.shape.timeout/2, 2*s.shape.timeout
 	commits := w.hasCommitted()
+	isKept := commits && w.keptLeaderOverFlappingLinks()
 	if commits && w.first == 0 {
 		w.first, w.last = s.now, s.now
 	}
 	gap := time.Duration(s.now - max(w.last, w.began))
 	// No node can tell a leader that pauses for less than a timeout from a sound one.
 	outage := w.outage
-	if w.first != 0 && gap > longest+interval {
+	if w.first != 0 && gap > longest+interval && !isKept {
 		outage += gap
+	}
+	if isKept && gap > longest+interval {
+		w.overFlappingLinks += gap
 	}
 	if commits {
 		w.outage, w.last = outage, s.now
@@ -182,10 +187,11 @@ func (w *watch) tick() {
 		w.fail(fmt.Sprintf("commits nothing in %d election timeouts", firstWriteTimeouts))
 	case watched >= watchedTimeoutsMin*longest && !isTooSlow:
 		w.done = true
-		s.counts[CountEndured]++
-	case watched >= watchedTimeoutsMax*longest && w.keepsFlappingLeader():
-		w.done = true
-		s.counts[CountFlappingLeaders]++
+		if (outage + w.overFlappingLinks).Seconds() > outageShareMax*watched.Seconds() {
+			s.counts[CountFlappingLeaders]++
+		} else {
+			s.counts[CountEndured]++
+		}
 	case watched >= watchedTimeoutsMax*longest && w.isExcused():
 		w.done = true
 	case watched >= watchedTimeoutsMax*longest:
@@ -212,13 +218,20 @@ func (w *watch) hasCommitted() bool {
 	return commits
 }
 
-// keepsFlappingLeader reports whether one leadership has lasted since the shortest watch would have
-// ended, although the leader's links come and go. A quorum has then answered it within each timeout,
-// and the manual says that it stays.
-func (w *watch) keepsFlappingLeader() bool {
-	l, longest := w.s.newestLeader(), int64(2*w.s.shape.timeout)
-	stays := l != nil && l.status.Vote.Leader == w.leadership && w.ledSince <= w.first+watchedTimeoutsMin*longest
-	return stays && l.fate.flaps && w.s.now-w.last < patienceTimeouts*longest
+// keptLeaderOverFlappingLinks is called at a commit. It reports whether the same leadership has made
+// the previous one, and needs links that come and go. A quorum has then answered it within each
+// timeout, and the manual says that it stays.
+func (w *watch) keptLeaderOverFlappingLinks() bool {
+	l := w.s.newestLeader()
+	if l == nil || l.status.Vote.Leader != w.leadership || w.ledSince > w.last {
+		return false
+	}
+	isSteady := func(id codec.NodeID) bool {
+		n := w.s.node(id)
+		return n == l || (w.s.isSound(w.core, id) && w.s.net.link(l.id, id).cuts+w.s.net.link(id, l.id).cuts == 0)
+	}
+	othersFlap := slices.ContainsFunc(w.s.nodes, func(n *node) bool { return n.fate.flaps })
+	return l.fate.flaps || (othersFlap && !w.core[l.id] && !writes(w.s.check.seen[l.id].member, isSteady))
 }
 
 func (w *watch) offerWrites() {
