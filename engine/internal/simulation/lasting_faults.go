@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/engine/consensus"
 )
 
 // lasting causes the faults that go on outside a core.
@@ -65,6 +66,11 @@ func (l *lasting) end() {
 
 // strike gives a host a fault of its process, of its links, or both.
 func (l *lasting) strike(h *host) {
+	for _, n := range h.members {
+		// The godoc of NoPreVote says that such a node deposes the leader after each of its pauses.
+		n.switches = consensus.Switches{}
+		n.s.admin.put(n, consensus.Input{Kind: consensus.InputSwitch}, func(bool, error) {})
+	}
 	kind := l.r.IntN(4)
 	if kind > 0 {
 		l.strikeProcess(h)

@@ -198,6 +198,15 @@ func (s *run) hasFloorOfStray(n *node) bool {
 	})
 }
 
+// strayIsAheadOfLeader reports whether a node with files of an earlier cluster has an entry of a later
+// leader than the current one.
+func (s *run) strayIsAheadOfLeader() bool {
+	l := s.newestLeader()
+	return l != nil && slices.ContainsFunc(s.nodes, func(o *node) bool {
+		return o.fromEarlierCluster && o.status.LastLog.Leader.Compare(l.status.Vote.Leader) > 0
+	})
+}
+
 // noLeaderWithoutEmptyCopies reports whether each candidate needs the vote of a node that was
 // restored to an empty log. Such a node learns from a leader which voters to ask for their reports.
 func (s *run) noLeaderWithoutEmptyCopies() bool {
@@ -221,7 +230,8 @@ func (s *run) waitsInVain(n *node) bool {
 	case len(n.core.MembershipsInForce()) == 0:
 		return s.noLeaderWithoutEmptyCopies()
 	case !slices.ContainsFunc(append(s.inForceOrFirst(), n.core.MembershipsInForce()...), func(m *codec.Membership) bool { return m.IsVoter(n.id) }):
-		return false // a learner needs only a quorum
+		// A learner needs only a quorum, but follows no leader from before an entry that it was told of.
+		return s.strayIsAheadOfLeader()
 	}
 	return slices.ContainsFunc(n.member.Unreported(), func(id codec.NodeID) bool { return s.node(id).lost() })
 }
