@@ -40,8 +40,11 @@ type Metrics struct {
 	// RuleVersions are those of the state machine and the group.
 	RuleVersions RuleVersions
 	// Diverged says where this node's state machine first differed from the leader's records, nil if
-	// it has not. A leader reports that of a follower if several differ; see [Config].Compare.
+	// it has not. A leader reports that of a follower if several differ, or its only one; see
+	// [Config].Compare.
 	Diverged *DivergedError
+	// Withheld says that this node's state must not be used because of that difference.
+	Withheld bool
 
 	// Membership is the effective membership, as returned by [Raft.Membership].
 	Membership EffectiveMembership
@@ -308,7 +311,10 @@ func (r *Raft) collect() Metrics {
 	m.Levels.Node = l.Member.Level(r.cfg.NodeID)
 	own := l.Member.Versions()
 	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: r.cfg.RuleVersionMax}
-	m.Diverged = l.Member.Difference()
+	if !r.cfg.Witness {
+		m.RuleVersions.Needed = core.NeededVersion()
+	}
+	m.Diverged, m.Withheld = l.Member.Difference(), l.Applier.Verdict() != nil
 	if members := core.Membership(); members != nil {
 		m.Levels.Cluster, m.RuleVersions.Group = members.RequiredLevel(), members.RequiredVersion()
 	}

@@ -179,7 +179,7 @@ const (
 	// CompareOff: nothing.
 	CompareOff = contract.CompareOff
 	// CompareResults: the results of their state machines for the same entries. Every node must
-	// return the same bytes for an entry. States that differ but give the same results are not
+	// return the same bytes for an entry, apart from gob's numbers for types. States that differ but give the same results are not
 	// detected. That includes whatever Tick does, and a Restore that loses a part of the state, until a
 	// result depends on it.
 	CompareResults = contract.CompareResults

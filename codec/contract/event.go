@@ -131,14 +131,17 @@ type PeerRefused struct {
 // group.
 type Removed struct{ LogID codec.LogID }
 
-// StatesDiverged: the state machines of nodes differ; see Config.Compare. The leader reports it
-// if one node differs from all others, and the nodes that differ report it too if there are
-// several, or no others.
+// StatesDiverged: the state machines of nodes differ; see Config.Compare. A node reports its own
+// difference, and the leader those of its followers.
 type StatesDiverged struct {
-	// Alone is the node that differs from all others, 0 if there is no such node.
+	// Alone is the follower that differs from all others, 0 if the event names none.
 	Alone codec.NodeID
 	// First and Last bound the entries at one of which the states diverged.
 	First, Last codec.Index
+	// Withheld says that this node differs, and withholds its state.
+	Withheld bool
+	// Varies says that results vary by design, so no node withholds its state for this difference.
+	Varies bool
 }
 
 // PeerLost: the peer no longer has entries that it had acknowledged to this leader.

@@ -21,8 +21,12 @@ type StateMachine interface {
 	//
 	//   - Apply must be deterministic: the same entries must produce the same state on every node.
 	//     It must not depend on time, random numbers, map order, or anything else outside the
-	//     entries and the state. Config.Compare can check this while a cluster runs. Instead of a
-	//     clock, use the Time of an [codec.Entry].
+	//     entries and the state. Instead of a clock, use the Time of an [codec.Entry].
+	//   - Results are compared, byte for byte, between nodes and with those of earlier runs. A node
+	//     that differs withholds its state; see Config.Compare. So keep these out of results: clocks,
+	//     durations and node IDs; maps and interface values in gob; maps in protobuf, unless it is set
+	//     to be deterministic; protojson and prototext; and the text of a library's error, which may
+	//     change with a build. A reworded result needs a version, like a changed rule; see [Versioned].
 	//   - Apply runs on a goroutine of the node, one call at a time. The program reads its state on
 	//     other goroutines, so the state needs a lock.
 	//   - Apply must not call its node. Writes, reads and Close wait for Apply, and so would wait
@@ -136,8 +140,8 @@ type Ticker interface {
 type Versioned interface {
 	StateMachine
 	// RuleVersions returns the oldest and the newest version that Apply and Tick implement, and
-	// always the same. Drop an old version only when no log or backup that you need has its
-	// entries.
+	// always the same. Drop an old version only when no node's data needs it, nor any backup that you
+	// keep; millrace status and examine show that.
 	RuleVersions() (oldest, newest codec.RuleVersion)
 }
 
@@ -183,7 +187,7 @@ func (c Comparison) String() string {
 // The comparisons. Records store the numbers of CompareResults and CompareDigests.
 const (
 	// CompareDefault is the zero value of Config.Compare. It compares results, but unlike
-	// CompareResults it lets a follower that differs run on.
+	// CompareResults it lets them vary by design.
 	CompareDefault Comparison = iota
 	// Package engine documents these three.
 	CompareResults

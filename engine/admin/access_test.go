@@ -58,7 +58,7 @@ func bearing(token string) func(*http.Request) {
 }
 
 var privileged = []string{
-	"GET groups", "POST members", "POST transfer", "POST trust-clock", "POST lift-floor", "POST snapshot", "POST backup", "POST restore",
+	"GET groups", "POST members", "POST transfer", "POST trust-clock", "POST accept", "POST lift-floor", "POST snapshot", "POST backup", "POST restore",
 	"POST delete-group?group=1",
 }
 

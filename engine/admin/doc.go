@@ -52,6 +52,7 @@
 //	POST /millrace/v1/backup                                             a tar archive, from any node
 //	POST /millrace/v1/restore   a state, with its Content-Digest         [Restored], from the leader
 //	POST /millrace/v1/trust-clock  [TrustClock], which is {}             [ClockTrusted], from the leader
+//	POST /millrace/v1/accept       [Accept], which is {}                 [Accepted], from the leader
 //	POST /millrace/v1/lift-floor   [LiftFloor], such as {}               [FloorLifted], from any node
 //	POST /millrace/v1/delete-group?group=2  [DeleteGroup]                [GroupDeleted], from each host; see [Config].DeleteGroup
 //

@@ -66,8 +66,9 @@ func (h *handler) change(r *http.Request) (any, error) {
 
 // leading returns the metrics of the leader, or an error that names it if that is another node.
 func (h *handler) leading(r *http.Request) (engine.Metrics, error) {
-	// This node may have been replaced as the leader, and not know it.
-	if _, err := h.node.EnsureLinearizable(calls.Exempt(r.Context())); err != nil {
+	// This node may have been replaced as the leader, and not know it. Its state does not matter, and
+	// may be withheld.
+	if _, err := h.node.ReadIndex(calls.Exempt(r.Context())); err != nil {
 		return engine.Metrics{}, err
 	}
 	m, err := h.metrics(r.Context())

@@ -41,6 +41,7 @@ func (s ApplyState) String() string {
 
 func (c *Core) noteApply(in *Input) {
 	c.apply, c.skipTo = min(in.Apply, ApplyStalled), min(in.Index, c.commit)
+	c.withholds = in.Withholds
 	if c.role != Leader {
 		c.election.rerank(c)
 	}

@@ -87,6 +87,8 @@ type saved struct {
 	Node      engine.NodeID `json:"node"` // the node that sent it
 	Last      engine.Index  `json:"last"` // the last entry that it contains
 	Bytes     int64         `json:"bytes"`
+	// Rules is the version of the state machine that it needs.
+	Rules engine.RuleVersion `json:"needed_rules"`
 
 	Group engine.GroupID `json:"group,omitempty"` // with --group all
 	// Diverged says where the nodes' state machines differed, if they did.
@@ -94,7 +96,11 @@ type saved struct {
 }
 
 func (s *saved) String() string {
-	return fmt.Sprintf("%s has the state of cluster %s up to entry %d, %s", oneLine(s.Directory), oneLine(s.Cluster), s.Last, size(s.Bytes))
+	text := fmt.Sprintf("%s has the state of cluster %s up to entry %d, %s", oneLine(s.Directory), oneLine(s.Cluster), s.Last, size(s.Bytes))
+	if s.Rules > 1 {
+		text += fmt.Sprintf("; it needs rule version %d", s.Rules)
+	}
+	return text
 }
 
 // groupPrefix and the ID of a group are the name of its export in a backup of all groups.
@@ -430,6 +436,7 @@ func (c *cluster) saveFrom(ctx context.Context, show display, from view, dir str
 		}
 		done.Last, done.Bytes = state.Info().Base.ID.Index, state.Info().Size
 		done.Cluster, _ = state.Cluster()
+		done.Rules = max(state.Info().Base.Membership.Membership.RuleVersion, 1)
 		return state.Close()
 	})
 }

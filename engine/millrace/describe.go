@@ -37,6 +37,9 @@ type description struct {
 	Lacks     string           `json:"unrecoverable,omitempty"`
 	Inside    []string         `json:"directories_inside,omitempty"`
 
+	// NeededRules is the oldest version of the state machine that the data needs, in all its groups if
+	// Group is 0.
+	NeededRules engine.RuleVersion `json:"needed_rules,omitempty"`
 	// NeedsFiles lists the groups whose state is in the files of their state machines.
 	NeedsFiles []engine.GroupID `json:"needs_state_files,omitempty"`
 
@@ -151,11 +154,12 @@ func describe(n engine.StoppedNode) (description, error) {
 	return d, nil
 }
 
-// noteWarnings records why the data of some groups is not a complete backup.
+// noteWarnings records what the data of some groups needs, and why it is not a complete backup.
 func (d *description) noteWarnings(groups ...engine.NodeData) {
 	d.NeedsFiles = needStateFiles(groups)
 	for i := range groups {
 		g := &groups[i]
+		d.NeededRules = olderVersion(d.NeededRules, g.NeededVersion)
 		if g.Missing != nil {
 			d.Missing = g.Missing.Error()
 		}
@@ -167,6 +171,14 @@ func (d *description) noteWarnings(groups ...engine.NodeData) {
 			d.Lacks = g.Lacks.Error()
 		}
 	}
+}
+
+// olderVersion returns the older of two versions, of which 0 is none.
+func olderVersion(a, b engine.RuleVersion) engine.RuleVersion {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
 }
 
 // needStateFiles returns the groups that can't start without the files of their state machines.
@@ -199,6 +211,7 @@ func describeExport(dir string) (description, error) {
 	d := description{Directory: dir, Kind: "export", Cluster: cluster, Group: group, Written: changed(filepath.Join(dir, manifestFile)),
 		Snapshot: &snapshotInfo{at(info.Base.ID), info.Size, info.StateBytes, info.SessionsBytes, info.Stateless, info.Hash.String()}}
 	d.Members, d.Quorum = membersOf(&info.Base.Membership.Membership)
+	d.NeededRules = info.Base.Membership.Membership.RequiredVersion()
 	return d, nil
 }
 
@@ -265,6 +278,9 @@ func (d *description) write(w io.Writer) {
 		line("snapshot", "%v", s)
 	} else if d.Group != 0 {
 		line("snapshot", "none")
+	}
+	if d.NeededRules != 0 {
+		line("rules", "the data needs version %d", d.NeededRules)
 	}
 	if len(d.Members) > 0 {
 		line("members", "%s", strings.Join(d.Quorum, " and "))

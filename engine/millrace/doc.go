@@ -17,6 +17,7 @@
 //	millrace restore BACKUP             save the current state, then replace it with a backup
 //	millrace trust-clock                advance the entry time to the leader's clock
 //	millrace lift-floor [NODE...]       show why nodes with restored disks don't vote; --accept-loss lets them vote
+//	millrace accept                     let nodes serve although their results differ from the log
 //	millrace delete-group --group ID    show which hosts have a group; --accept-loss deletes it on all of them
 //
 // All but status need a credential: the nodes' token, in the environment variable MILLRACE_TOKEN or
@@ -45,6 +46,7 @@
 //	backup                 Raft.Export or Raft.WriteExport
 //	restore                OpenExport, then Raft.Restore
 //	lift-floor             Trigger.LiftFloor
+//	accept                 Trigger.Accept
 //	examine                StoppedNode.Examine
 //	recover                Recover or RecoverHost; --until is StoppedNode.UpTo
 //	import                 Import or ImportHost

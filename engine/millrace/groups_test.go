@@ -91,6 +91,10 @@ func TestGroups(t *testing.T) {
 	run(0, "restore", backup, "--group", "2", "--force")
 	run(0, "replace", "1", "3="+members[2].Address, "--group", "2")
 	run(0, "snapshot", "3", "--group", "2")
+	all, _ := run(0, "snapshot", "1", "3", "--group", "all") // each is in one of the groups
+	if !strings.HasPrefix(all, "group 1: node 1 has a snapshot") || !strings.Contains(all, "\ngroup 2: node 3 has a snapshot") {
+		t.Errorf("snapshot --group all prints %q", all)
+	}
 	run(0, "status", "--wait", "3")
 	if got := states[3][0].String() + states[3][1].String(); got != "one" {
 		t.Errorf("host 3 has %q, want only the state of group 2", got)

@@ -280,6 +280,7 @@ func TestOneNode(t *testing.T) {
   node       1 of cluster orders
   log        entries 1 to 7, the last is T1-N1-7; committed up to 7 or more
   snapshot   up to entry T1-N1-5, 40B of state, 69B of sessions
+  rules      the data needs version 1
   members    majority of [1]
              1 at ADDRESS
   created DATE
@@ -288,6 +289,7 @@ func TestOneNode(t *testing.T) {
 export
   export     of cluster orders
   snapshot   up to entry T1-N1-5, 40B of state, 69B of sessions
+  rules      the data needs version 1
   members    majority of [1]
              1 at ADDRESS
   written DATE

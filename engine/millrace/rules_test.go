@@ -42,13 +42,22 @@ func TestRuleVersions(t *testing.T) {
 	if out := newer.do("status"); !strings.Contains(out, "rule versions 1 to 2 (version 2 is in force): 1\n") {
 		t.Errorf("status prints %q", out)
 	}
-	newer.do("backup", backup)
+	if out := newer.do("status"); !strings.Contains(out, "the data needs rule version 2: 1\n") {
+		t.Errorf("status prints %q", out)
+	}
+	if out := newer.do("backup", backup); !strings.Contains(out, "it needs rule version 2") {
+		t.Errorf("backup prints %q", out)
+	}
+	if out, _ := millrace(t, 0, "examine", backup); !strings.Contains(out, "the data needs version 2") {
+		t.Errorf("examine prints %q", out)
+	}
 	if _, says := startCluster(t, 1).ends(exitUsage, "restore", backup, "--force"); !strings.Contains(says, "has rule version 2, but the group has 1") {
 		t.Errorf("restore says %q", says)
 	}
 }
 
-// TestDivergedNode: the wait and the backup fail, and the backup has another node's state.
+// TestDivergedNode: the wait and the backup fail, and the backup has another node's state. Accepting
+// ends that.
 func TestDivergedNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(c *running) {
@@ -65,6 +74,16 @@ func TestDivergedNode(t *testing.T) {
 	_, says := c.ends(exitFailed, "backup", filepath.Join(t.TempDir(), "backup"))
 	if !strings.Contains(says, "is complete") || !strings.Contains(says, "node 3 diverged") || strings.Contains(says, "state of node 3,") {
 		t.Errorf("backup says %q", says)
+	}
+	if out := c.do("accept", "--dry-run"); !strings.HasPrefix(out, "node 3 first differed") || strings.Count(out, "\n") != 1 || !c.nodes[3].raft.Metrics().Withheld {
+		t.Errorf("a dry run prints %q", out)
+	}
+	if out := c.do("accept"); !strings.HasPrefix(out, "node 3 first differed") || !strings.Contains(out, "are accepted") {
+		t.Errorf("accept prints %q", out)
+	}
+	c.do("status", "--wait")
+	if out := c.do("accept"); !strings.Contains(out, "nothing to accept") {
+		t.Errorf("a second accept prints %q", out)
 	}
 }
 

@@ -111,6 +111,10 @@ type reportMember struct {
 	OldestRules engine.RuleVersion `json:"oldest_rules,omitempty"`
 	NewestRules engine.RuleVersion `json:"newest_rules,omitempty"`
 	RulesMax    engine.RuleVersion `json:"rules_max,omitempty"`
+	// NeededRules is the oldest version that its data needs.
+	NeededRules engine.RuleVersion `json:"needed_rules,omitempty"`
+	// Difference is set if its results have differed from the log.
+	Difference *admin.Difference `json:"difference,omitempty"`
 	// First to Last are the entries in its log, Snapshot is the last one in its newest snapshot.
 	First     engine.Index `json:"first,omitempty"`
 	Last      engine.Index `json:"last,omitempty"`
@@ -235,7 +239,10 @@ func (s *survey) report(members []admin.Member, others bool) *report {
 		case v.err != nil:
 			m.NotReady = strings.TrimSpace("no answer at "+v.address) + ": " + v.err.Error()
 		default:
-			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, cmp.Or(v.status.NotReady, v.status.Diverged), v.status.Version
+			m.Admin, m.State, m.NotReady, m.Version = v.address, v.status.Role, v.status.NotReady, v.status.Version
+			if m.Difference, m.NeededRules = v.status.Difference, v.status.NeededRules; m.withholds() {
+				m.NotReady = v.status.Diverged
+			}
 			m.OldestRules, m.NewestRules, m.RulesMax, r.Rules = v.status.OldestRules, v.status.NewestRules, v.status.RulesMax, max(r.Rules, v.status.GroupRules)
 			m.Level, r.Level = v.status.Level, max(r.Level, v.status.ClusterLevel)
 			m.First, m.Last, m.Committed, m.Applied, m.Snapshot = v.status.First, v.status.Last, v.status.Committed, v.status.Applied, v.status.Snapshot
@@ -299,6 +306,7 @@ func (r *report) write(w io.Writer, named bool) {
 	}
 	writeTable(w, t, taken+34, table.ColumnConfig{Name: "behind", Align: text.AlignRight})
 	writeVersions(w, r)
+	writeDifferences(w, r)
 	if r.WritesStuck {
 		fmt.Fprintln(w, stuckAdvice)
 	}
@@ -332,6 +340,8 @@ func writeVersions(w io.Writer, reports ...*report) {
 // writeRules prints the versions of the state machines, unless all have only the first.
 func writeRules(w io.Writer, reports []*report) {
 	nodes, versioned := map[string][]engine.NodeID{}, false
+	needed := map[engine.NodeID]engine.RuleVersion{}
+	var unknown []engine.NodeID
 	for _, r := range reports {
 		for i := range r.Members {
 			m := &r.Members[i]
@@ -344,12 +354,47 @@ func writeRules(w io.Writer, reports []*report) {
 			if m.NewestRules != 0 && !slices.Contains(nodes[kind], m.ID) {
 				nodes[kind] = append(nodes[kind], m.ID)
 			}
+			if m.NeededRules != 0 {
+				needed[m.ID] = olderVersion(needed[m.ID], m.NeededRules)
+			} else if m.Role != "witness" && !slices.Contains(unknown, m.ID) {
+				unknown = append(unknown, m.ID)
+			}
 		}
 	}
-	if versioned {
-		for _, kind := range slices.Sorted(maps.Keys(nodes)) {
-			fmt.Fprintf(w, "%s: %s\n", kind, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
+	if !versioned {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(needed)) {
+		kind := fmt.Sprintf("the data needs rule version %d", needed[id])
+		nodes[kind] = append(nodes[kind], id)
+	}
+	if unknown != nil {
+		nodes["the data needs unknown rule versions"] = unknown
+	}
+	for _, kind := range slices.Sorted(maps.Keys(nodes)) {
+		fmt.Fprintf(w, "%s: %s\n", kind, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
+	}
+}
+
+func (m *reportMember) withholds() bool { return m.Difference != nil && m.Difference.Withheld }
+
+// writeDifferences names the nodes whose results have differed from the log.
+func writeDifferences(w io.Writer, reports ...*report) {
+	const withheld, varying = "results differ from the log, so the state is withheld", "results vary, so they no longer show a changed rule"
+	nodes := map[string][]engine.NodeID{}
+	for _, r := range reports {
+		for i := range r.Members {
+			m, kind := &r.Members[i], varying
+			if m.withholds() {
+				kind = withheld
+			}
+			if m.Difference != nil && !slices.Contains(nodes[kind], m.ID) {
+				nodes[kind] = append(nodes[kind], m.ID)
+			}
 		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(nodes)) {
+		fmt.Fprintf(w, "%s: %s; see \"A node that differs\" in docs/operations.md\n", kind, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))
 	}
 }
 
@@ -412,6 +457,7 @@ func writeGroups(w io.Writer, reports []*report) {
 	fmt.Fprintf(w, "cluster %s, %d groups; %s\n", oneLine(reports[0].Cluster), len(reports), outlook)
 	writeTable(w, t, taken+24, table.ColumnConfig{Name: "leader", Align: text.AlignRight})
 	writeVersions(w, reports...)
+	writeDifferences(w, reports...)
 	if stuck > 0 {
 		fmt.Fprintln(w, stuckAdvice)
 	}

@@ -24,14 +24,18 @@ type Simulation struct {
 	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either
 	// version, as during an upgrade, and load each other's snapshots. Command must return commands
 	// that both know. If the new one is [contract.Versioned], its rules take effect once all nodes
-	// run it, and a node can't go back from then on.
+	// run it, and a node can't go back from then on. If it has dropped versions, the clusters begin at
+	// its oldest one.
+	//
+	// With Storage, Old stands for a version that keeps its state in memory. If the earlier version
+	// uses that storage too, set [MachinePlace].OpenOld instead.
 	Old func() contract.StateMachine
 	// Runs is the number of simulated clusters. 0 means 1000, or 100 with -short.
 	Runs int
 	// Seed repeats the one run that a failed test has named. 0 means all runs.
 	Seed uint64
 
-	// Storage creates empty storage for one node, in place of New and Old; the function for
+	// Storage creates empty storage for one node, in place of New; the function for
 	// [MachineConfig].New will do. A [contract.OnDisk] keeps its state there when its node
 	// restarts. If the place has a Crash function, nodes also lose power. The directories and
 	// cleanup functions of t last until the end of one run.
@@ -78,9 +82,6 @@ func Simulate(t *testing.T, s Simulation) {
 func (s *Simulation) run(t *testing.T) (problem string) {
 	if (s.New == nil) == (s.Storage == nil) || s.Command == nil {
 		return "storagetest: Simulation needs Command, and either New or Storage"
-	}
-	if s.Storage != nil && s.Old != nil {
-		return "storagetest: with Simulation.Storage, set MachinePlace.OpenOld instead of Simulation.Old"
 	}
 	first, count := max(s.Seed, 1), s.Runs
 	switch {

@@ -218,6 +218,31 @@ func TestSimulateOnDiskPasses(t *testing.T) {
 	}})
 }
 
+// A state machine moves from memory to a disk.
+func TestSimulateTakesStorageWithOld(t *testing.T) {
+	inMemory := func(bug string) func() contract.StateMachine {
+		return func() contract.StateMachine { return &meter{bug: bug, disk: &meterDisk{}} }
+	}
+	Simulate(t, Simulation{Storage: meterStorage(""), Old: inMemory(""), Command: drawCustomer, Runs: testenv.Pick(20, 50)})
+	wantProblem(t, Simulation{Storage: meterStorage(""), Old: inMemory("a snapshot has no ID"), Command: drawCustomer}, ruleVersions)
+}
+
+// versionedMeter has the same rule in all its versions.
+type versionedMeter struct {
+	*meter
+	oldest, newest codec.RuleVersion
+}
+
+func (v versionedMeter) RuleVersions() (oldest, newest codec.RuleVersion) { return v.oldest, v.newest }
+
+func TestSimulateAReleaseThatRetiresVersions(t *testing.T) {
+	with := func(oldest, newest codec.RuleVersion) func() contract.StateMachine {
+		return func() contract.StateMachine { return versionedMeter{&meter{disk: &meterDisk{}}, oldest, newest} }
+	}
+	Simulate(t, Simulation{Old: with(1, 3), New: with(3, 4), Command: drawCustomer, Runs: testenv.Pick(40, 100)})
+	wantProblem(t, Simulation{Old: with(1, 2), New: with(3, 4), Command: drawCustomer}, "version")
+}
+
 func TestSimulateOpensOldVersion(t *testing.T) {
 	wantProblem(t, Simulation{Command: drawCustomer, Storage: func(t testing.TB) MachinePlace {
 		p := meterStorage("")(t)

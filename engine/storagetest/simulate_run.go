@@ -49,7 +49,11 @@ func (c *clusters) chooseTime() error {
 		if err != nil {
 			return err
 		}
+		c.tested.Oldest = pipeline.VersionsOf(m).Oldest
 		invalid := pipeline.VersionsOf(m).Validate(m)
+		if place.OpenOld != nil && c.config.Old != nil {
+			invalid = errors.New("both Simulation.Old and MachinePlace.OpenOld are set, want one of them")
+		}
 		closer, isCloser := m.(io.Closer)
 		if place.Close == nil && !isCloser {
 			return invalid

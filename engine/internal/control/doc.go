@@ -17,7 +17,7 @@
 //	RemovalQuery   a node without a leader     once per election timeout              answers if it knows of the removal
 //	RemovalReply   a member, the asker         after a RemovalQuery                   reports that it was removed
 //	GroupGone      a host without the group    after a RemovalQuery                   the same, if no quorum is left
-//	StateCheck     see StateStep               each timeout, if it differs            says that its state machine differs from the log
+//	StateCheck     a member, the leader        each timeout, if its results differ    reports that, and looks for results that vary
 //	AddressHint    a member, the leader        while it reaches a member elsewhere    dials that address, too
 //	TraceContext   a member, the leader        before a traced, forwarded proposal    continues the trace
 //	Announce       any node, a peer            after a start or a broken connection   notes the sender's protocol level

@@ -109,7 +109,7 @@ func (l *Loop) logMembership(m *codec.Membership, at codec.LogID) {
 func (l *Loop) logFailure(err error) {
 	log := l.Logs.Consensus
 	switch {
-	case errors.As(err, new(*contract.StateMachineError)), errors.As(err, new(*contract.DivergedError)), errors.As(err, new(*contract.RuleVersionError)):
+	case errors.As(err, new(*contract.StateMachineError)), errors.As(err, new(*contract.RuleVersionError)):
 		log = l.Logs.StateMachine
 	case errors.Is(err, wal.ErrPoisoned):
 		log = l.Logs.Log

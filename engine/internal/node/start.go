@@ -225,11 +225,19 @@ func (s *starting) connect() error { return s.driver.Connect() }
 
 func (s *starting) startApplier() (err error) {
 	driver, manual := s.driver, s.cfg.ManualApplier
+	member, from := s.Member, &s.found.Snapshot
 	if s.cfg.Idle {
 		manual = func() time.Duration { return 0 }
+	} else {
+		from.Verdict = member.StandingVerdict(from.Base.ID.Index, from.Held())
 	}
-	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, s.Member, &s.found.Snapshot, &s.found.Log, manual, pipeline.ApplierEvents{
-		Room:          func() { driver.Post(func(*replica.Inbox) {}) },
+	wake := func() { driver.Post(func(*replica.Inbox) {}) }
+	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, member, from, &s.found.Log, manual, pipeline.ApplierEvents{
+		Room: wake,
+		Judged: func(v *pipeline.Verdict) {
+			member.SaveVerdict(v)
+			wake()
+		},
 		Failed:        driver.ApplierFailed,
 		Took:          s.cfg.ApplyTime,
 		ResultDropped: s.cfg.ResultDropped,

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
@@ -44,6 +45,10 @@ type common struct {
 	again           bool   // see [common.requestRound]
 	// failure is why the member stopped. Once it is set, the core takes no further steps.
 	failure error
+	// replayed is set once the state machine has applied the entries from before this start. withheld
+	// says why its state must not be used. See [withholding].
+	replayed bool
+	withheld *contract.DivergedError
 	// work is the output of the current round. The methods in work.go add to it.
 	work *Work
 

@@ -54,7 +54,8 @@
 //     data, and this member's removal; package peers decides which nodes belong to the cluster
 //   - control.go: the messages between peers that are not part of Raft
 //   - level.go, versions.go: the protocol level, and the version of the state machine's rules
-//   - records.go, compare.go: recording results in the log, and what follows if they differ
+//   - records.go: recording results in the log
+//   - withhold.go, compare.go, accept.go: what follows if they differ
 //   - watch.go, applywatch.go: stalled disks, peers and state machines
 //   - unreadable.go: frames that a leader can't read back for a peer
 //   - invariants.go, invariants_on.go, invariants_off.go: the checks after each round

@@ -171,14 +171,14 @@ func (t *entryTimes) mayWrite() bool { return !t.blocked() && !t.waits() && t.wr
 
 // blocked reports whether this leader may append no command now. A time counts as one, since the
 // state machine gets it as a tick.
-func (t *entryTimes) blocked() bool { return t.r.status.Blocked || t.r.AwaitsLevel() }
+func (t *entryTimes) blocked() bool { return t.r.status.Blocked || t.r.AwaitsLevel() || !t.r.proven() }
 
 func (t *entryTimes) tickDue() bool { return t.r.cfg.TickInterval > 0 && t.r.now >= t.tickAt }
 
 // beforeProposals writes the time if it has changed. Its resolution is a millisecond, so most
 // batches cost nothing.
 func (t *entryTimes) beforeProposals() {
-	if t.r.now >= t.freshTo && t.writes() {
+	if t.r.now >= t.freshTo && t.writes() && t.r.withheld == nil {
 		t.write()
 	}
 }
@@ -272,6 +272,9 @@ func (t *trusting) advance(r *Replica) (done, stepped bool) {
 			cause = ErrLostLeadership
 		}
 		t.abandon(r, cause)
+		return true, false
+	case !written && r.withheld != nil:
+		t.abandon(r, r.withheld)
 		return true, false
 	case written || r.times.blocked():
 		return false, false

@@ -59,6 +59,8 @@ type facts struct {
 	awaitsReports bool
 	// Removed is set once the member knows that it was removed from the cluster.
 	Removed *contract.RemovedError
+	// Withheld is [Replica.Withheld].
+	Withheld *contract.DivergedError
 }
 
 // names reports whether the status has a leader, and it is the core's. Other news can wait for the
@@ -251,6 +253,7 @@ func (r *Replica) currentFacts() facts {
 		MemberAt:      r.status.MemberAt,
 		Committed:     !r.members.uncommitted,
 		Removed:       r.removal.removed,
+		Withheld:      r.withheld,
 		awaitsReports: r.table.AwaitsReports(),
 	}
 	if !r.shutdown.over && known.Silent == 0 {

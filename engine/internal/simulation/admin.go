@@ -131,7 +131,7 @@ func (a *admin) strike(c Class, r *rand.Rand) {
 	case ClassRestore:
 		a.restore(r)
 	case ClassProgram:
-		a.startOtherVersion(r)
+		a.changeProgram(r)
 	case ClassLeftover:
 		if a.joinWithLeftovers(r) {
 			a.s.faults.count(c)

@@ -59,7 +59,7 @@ func (m *machine) take(e *codec.Entry) {
 
 // Snapshot implements [contract.Snapshotter].
 func (m *machine) Snapshot() (contract.SnapshotSource, error) {
-	m.n.notePreserved()
+	m.n.checkGivesOut("a snapshot")
 	return &source{m.index, m.hash}, nil
 }
 

@@ -62,8 +62,6 @@ func (k *checker) elected(n *node, have *seen) {
 	}
 	k.leasesOver(n)
 	have.ledBefore = false
-	n.notePreserved()
-	n.program.led = n.program.led || n.program.other
 	have.lead = leading{since: n.now, first: n.status.LastLog.Index, stamps: map[codec.NodeID]consensus.Instant{},
 		reads: map[asking][]consensus.Instant{}}
 	// Voters answer a new leader after a sync. Only the time that its own campaign or a late answer

@@ -205,6 +205,7 @@ func (k *checker) wrote(n *node, f codec.Frame, before uint64, entries []ghostEn
 // newPast checks an entry that is written for the first time, and returns its record.
 func (k *checker) newPast(n *node, e ghostEntry, f codec.Frame, before uint64) past {
 	p := past{before: before, chain: e.chain, kind: e.kind}
+	n.checkAppendsNoCommand(f)
 	if e.kind == codec.EntryMembership {
 		p.membership = k.proposed(n, e, f)
 		k.open = append(k.open, e.id)

@@ -55,7 +55,7 @@ const (
 	ClassSwitch    // elections, heartbeats or pre-votes are switched off for a while
 	ClassHeartbeat // a leader is told to send heartbeats
 	ClassRestore   // a state replaces the cluster's state
-	ClassProgram   // a node runs another version of the state machine
+	ClassProgram   // a node runs another program, or results vary
 
 	ClassImport // the cluster begins with an imported state on some nodes
 

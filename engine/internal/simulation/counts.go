@@ -88,7 +88,9 @@ const (
 
 	// State machines.
 
-	CountDiverged        // nodes that stopped because they ran another state machine
+	CountWithheld        // nodes that withheld their state because their results differed
+	CountVaried          // reports of results that vary by design
+	CountAccepted        // acceptances of differences
 	CountUnsynced        // changes that state machines on disk lost at a restart
 	CountAdopted         // states of other logs that they loaded
 	CountSavedSessions   // closes after which all answers of sessions were in a snapshot

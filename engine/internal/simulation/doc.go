@@ -142,7 +142,8 @@
 //	tested.go                 a user's state machine beside that; tested_disk.go: its storage, from Open to Close
 //	ondisk.go                 state machines that keep their own state
 //	workload.go, sessions.go, reads.go   clients, and the known outcome of their entries and reads
-//	admin.go, changes.go, members.go, requests.go, restores.go, programs.go   administrators: memberships, transfers, restores
+//	admin.go, changes.go, members.go, requests.go, restores.go   administrators: memberships, transfers, restores
+//	programs.go, verdicts.go  programs whose results differ, and their operator
 //	ghost.go, quorums.go      the expected contents of a log; counting quorums by trying
 //	checker.go, check_*.go    the checks; history.go: the committed entries that they compare with
 //	excuses.go, limits.go     the exceptions

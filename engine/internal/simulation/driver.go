@@ -24,6 +24,7 @@ func (n *node) config() *lifecycle.Config {
 	h := &n.s.shape
 	n.leaseReads, n.memberData = n.drawLeaseReads(), n.drawMemberData()
 	n.machine.version = n.drawVersion()
+	n.beginProgram()
 	if n.parts = (shared.Parts{}); n.queueLimits != nil {
 		n.parts = n.queueLimits.Group()
 	}
@@ -39,7 +40,7 @@ func (n *node) config() *lifecycle.Config {
 		EntryTime: n.beginTime(), TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
 	}
 	member.Config = consensus.Config{
-		Node: n.id, Group: n.s.id, Witness: n.witness,
+		Node: n.id, Group: n.s.id, Witness: n.witness, SnapshotForEmpty: n.lot(0xe397)%2 == 0,
 		ElectionTimeoutMin: h.timeout, ElectionTimeoutMax: 2 * h.timeout, HeartbeatInterval: h.heartbeat,
 		WindowBytesMax: h.windowBytes, WindowFramesMax: h.windowFrames, DiskStallTimeout: h.diskStall,
 		LeaseReads: n.leaseReads, ClockDriftMax: consensus.ClockDriftDefault,
@@ -51,9 +52,6 @@ func (n *node) config() *lifecycle.Config {
 	member.StartMillis, member.TermStep, member.RedialWait = terms.startMillis, terms.step, h.timeout
 	snapshots, machine := n.snapshotConfig(), n.stateMachine()
 	member.Versions = pipeline.VersionsOf(machine)
-	if n.onDisk() {
-		n.notePreserved() // by its next sync
-	}
 	return &lifecycle.Config{
 		Replica: member, Snapshots: snapshots, Machine: machine, ManualApplier: func() time.Duration { return n.applySpent },
 		Storage: n.storage, Registry: n.registry, Transport: n.transport, Intake: n.intake, Env: n.snaps.begin(),

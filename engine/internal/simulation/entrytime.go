@@ -262,7 +262,7 @@ func (k *checker) checkTicks(n *node) {
 	if interval == 0 {
 		return
 	}
-	if !n.leads() {
+	if !n.leads() || hasVerdict(n) {
 		k.times.nodes[n.id].leader = codec.LeaderID{}
 		return
 	}

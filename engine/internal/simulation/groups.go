@@ -186,7 +186,6 @@ func (n *node) comeBack() bool {
 	n.gone, n.removal, n.removed = false, 0, false
 	n.losses, n.voteAtStart = mayHaveLost, before.vote
 	n.loseState()
-	n.program.other = false // another node may run that version by now
 	n.host.open(n)
 	return true
 }

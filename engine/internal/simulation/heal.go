@@ -65,6 +65,12 @@ func (s *cluster) endFaults() {
 		}
 	}
 	for _, g := range s.groups {
+		g.endVariation()
+		for _, n := range g.nodes {
+			n.program.odd = false // before any host starts
+		}
+	}
+	for _, g := range s.groups {
 		for _, n := range g.nodes {
 			n.endFaults()
 		}
@@ -128,7 +134,7 @@ func (s *run) recover() {
 	s.awaitMemberData()
 	s.await("equal logs after fresh writes", func() bool { return s.settled() && !s.workload.pending() })
 	s.checkDigests()
-	s.awaitSameVersion()
+	s.changeHealthyPrograms()
 	s.closeWithSessions()
 	s.hangHealthyLeader()
 	s.restartWithSlowState()
@@ -157,12 +163,12 @@ func (s *run) checkDigests() {
 }
 
 // endFaults ends all faults of a node. One with a damaged disk is restarted, so that it detects the
-// damage, and one that is too old to upgrade it.
+// damage, and so is one with another program than the newest.
 func (n *node) endFaults() {
 	d := n.disk
 	n.paused, d.until, d.full, d.eio, d.short, d.badRead, d.lose, d.stray = 0, 0, 0, false, false, false, false, false
 	n.load, d.filled = load{}, 0
-	if n.up && (d.damaged || n.tooOld()) {
+	if n.up && (d.damaged || n.tooOld() || n.lacksRelease()) {
 		n.stop()
 	}
 	n.start()
@@ -173,7 +179,8 @@ func (n *node) endFaults() {
 // await runs until so is true, or fails after a timeout. See limits.go for the exceptions.
 func (s *run) await(what string, so func() bool) {
 	s.runUntil(so)
-	if !s.over() && !so() && s.liftFloors() {
+	// That a learner's floor is in vain may show only once the voters have elected a leader.
+	for i := 0; i < 2 && !s.over() && !so() && s.liftFloors(); i++ {
 		s.runUntil(so)
 	}
 	if s.over() || so() {
@@ -345,6 +352,8 @@ func (s *run) remainingProblem() string {
 			return fmt.Sprintf("node %d uses another membership", n.id)
 		case n.out.Commit != want.Index || n.fed != want.Index || n.appliedTo() != want.Index:
 			return fmt.Sprintf("not everything is committed and applied at node %d", n.id)
+		case hasVerdict(n) && !s.programs.scripted:
+			return fmt.Sprintf("node %d withholds its state", n.id)
 		case n.snaps.State().Collecting:
 			return fmt.Sprintf("node %d takes no snapshots, because it waits for the rest of a state that no administrator sends", n.id)
 		case n.pending() || len(n.outstanding) > 0 || n.disk.busy || n.core.Status().Flushed != want:

@@ -367,9 +367,6 @@ func (n *node) Forwarded(contract.TraceParent, string, int) (func(contract.Stage
 // fail closes a node that can't continue. That is correct only if a fault is the cause.
 func (n *node) fail(err error) {
 	n.close()
-	if n.diverged(err) {
-		return
-	}
 	switch {
 	case n.fromEarlierCluster:
 		n.s.tracef("node %d, which has files of an earlier cluster, stops for good: %v", n.id, err)

@@ -1,156 +1,216 @@
 package simulation
 
 import (
-	"errors"
+	"math"
 	"math/rand/v2"
-	"slices"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
-	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/session"
 )
 
-// A node may run another program, whose answers to plain entries and whose digest differ although
-// it declares no new version. Its state is correct, so the node can continue with the right
-// program.
+// A program has one of two wordings, which give other answers to plain entries and other digests,
+// although it declares no new version. The engine can't tell that from a changed rule. In some runs,
+// some answers also vary by chance. The state is always correct, so an operator may go back or accept.
 //
-// What such a node records as leader, or saves in a snapshot, makes the right program differ. The
-// operator then does what the error says, and turns the comparison off.
+// verdicts.go has what a healthy cluster must do about such programs.
+
+// programs is what a group's nodes run.
+type programs struct {
+	// reworded is the wording of the current release. Each node gets it at its next start.
+	reworded bool
+	// varying has the entries whose answers may vary.
+	varying []variation
+	// changed is set once any node has run another program than the first one.
+	changed bool
+	// accepts is set once an operator has asked for an acceptance. accepted is one that was asked for
+	// while all nodes ran the same program for good, or 0.
+	accepts  bool
+	accepted codec.Index
+	// scripted keeps the operator away.
+	scripted bool
+}
+
+// variation makes one in oneIn of some entries have one of several answers.
+type variation struct {
+	first, last    codec.Index
+	oneIn, answers uint64
+}
 
 // program is the one that a node runs.
 type program struct {
-	other  bool // not that of all others
-	before bool // it once ran the other one
-	led    bool // with the other one, so that the log has its results
-	split  bool // the node has reported in this life that states differ
-	life   int  // of split
+	// odd makes the node's next life have the other wording than the release. reworded is that of this
+	// life.
+	odd, reworded bool
+	// installs counts the states that the node has got from peers.
+	installs int
 }
 
-// skew changes a number on a node with the other program.
-func (m *machine) skew(v uint64) uint64 {
-	if m.n.program.other {
-		return ^v
+// beginProgram is called when a node's life begins.
+func (n *node) beginProgram() {
+	p := &n.s.programs
+	n.program.reworded = p.reworded != n.program.odd
+	p.changed = p.changed || n.program.reworded
+}
+
+// wording returns a number for the wording of a node's program.
+func (n *node) wording() uint64 {
+	if n.program.reworded {
+		return 1
 	}
-	return v
+	return 0
 }
 
 // Digest implements [contract.Digester].
-func (m *machine) Digest() uint64 { return m.skew(mix(m.hash, uint64(m.index))) }
+func (m *machine) Digest() uint64 { return mix(m.hash, uint64(m.index)) + m.n.wording() }
 
-// answer returns the answer to an entry. Answers in sessions are correct, because snapshots contain
-// them.
+// answer returns the answer to an entry: its index, and in the upper half whatever may differ. Answers
+// in sessions never differ, because snapshots contain them.
 func (m *machine) answer(at codec.Index) uint64 {
-	committed := m.n.s.check.historyOf(m.n).committed // a node of an earlier cluster may be ahead of it
-	if int(at) <= len(committed) && committed[at-1].kind == codec.EntryNormal {
-		return m.skew(uint64(at))
+	n := m.n
+	committed := n.s.check.historyOf(n).committed // a node of an earlier cluster may be ahead of it
+	if int(at) > len(committed) || committed[at-1].kind != codec.EntryNormal {
+		return uint64(at)
 	}
-	return uint64(at)
-}
-
-// startOtherVersion restarts a node with the other program, if none runs it yet and nodes compare
-// their states.
-func (a *admin) startOtherVersion(r *rand.Rand) {
-	n := a.s.faults.victim(r)
-	if a.s.shape.compare == contract.CompareOff || n.witness || !n.up || n.lost() || a.s.nodeWithOtherVersion() != nil {
-		return
-	}
-	a.s.tracef("node %d gets another state machine", n.id)
-	a.s.faults.count(ClassProgram)
-	n.stop()
-	n.program = program{other: true, before: true}
-	n.startLater()
-}
-
-// nodeWithOtherVersion returns the node that runs the other program, or nil.
-func (s *run) nodeWithOtherVersion() *node {
-	for _, n := range s.nodes {
-		if n.program.other && !n.gone {
-			return n
+	form := n.wording()
+	for _, v := range n.s.programs.varying {
+		if v.first <= at && at <= v.last && mix(n.s.seed, uint64(at))%v.oneIn == 0 {
+			form += 2 * (n.lot(uint64(at)) % v.answers)
 		}
 	}
-	return nil
+	return form<<32 | uint64(at)
 }
 
-// notePreserved is called when a node may preserve what its state machine has computed.
-func (n *node) notePreserved() { n.s.misrecorded = n.s.misrecorded || n.program.other }
-
-// diverged handles a node that stopped because its state differs, and reports whether that is
-// right.
-func (n *node) diverged(err error) bool {
-	s := n.s
-	stop, is := errors.AsType[*contract.DivergedError](err)
-	if !is || !(n.program.other || s.misrecorded || n.fromEarlierCluster) {
-		return false
+// changeProgram restarts a node with another program, or makes results begin to vary.
+func (a *admin) changeProgram(r *rand.Rand) {
+	s, n := a.s, a.s.faults.victim(r)
+	if s.shape.compare == contract.CompareOff || n.witness || !n.up || n.lost() {
+		return
 	}
-	// A leader may stop for its replay, which no client has seen.
-	live := n.member.Difference()
-	if n.status.Role == consensus.Leader && n.status.Established && live != nil && *live == *stop {
-		s.violate("node %d stops for its results, although clients have got them", n.id)
+	s.faults.count(ClassProgram)
+	p := &s.programs
+	switch kind := r.IntN(4); {
+	case kind == 0 && len(p.varying) == 0 && s.shape.compare == contract.CompareDefault:
+		v := variation{s.newEntry(), math.MaxUint64, []uint64{1, 30}[r.IntN(2)], []uint64{2, 1 << 30}[r.IntN(2)]}
+		s.tracef("from entry %d on, one in %d results has one of %d forms", v.first, v.oneIn, v.answers)
+		p.varying = append(p.varying, v)
+		return
+	case kind == 1:
+		s.tracef("a release with another wording begins at node %d", n.id)
+		p.reworded = !p.reworded
+	default:
+		s.tracef("node %d gets another program", n.id)
+		n.program.odd = !n.program.odd
 	}
-	s.tracef("node %d stops, and gets the right state machine: %v", n.id, err)
-	s.counts[CountDiverged]++
-	if !n.program.other {
-		s.shape.compare = contract.CompareOff
-	}
-	n.program.other = false
+	n.stop()
 	n.startLater()
-	return true
 }
 
-// checkDivergenceReport compares a report of different states with the programs that have run.
-func (s *run) checkDivergenceReport(n *node, x contract.StatesDiverged) {
+// newEntry returns the first index that no node has applied.
+func (s *run) newEntry() codec.Index { return codec.Index(len(s.check.history.committed)) + 1 }
+
+// endVariation makes the results of new entries equal again.
+func (s *run) endVariation() {
+	for i := range s.programs.varying {
+		v := &s.programs.varying[i]
+		v.last = min(v.last, s.newEntry()-1)
+	}
+}
+
+// lacksRelease gives a node the current release from its next life on. It reports whether the node
+// runs another program until then.
+func (n *node) lacksRelease() bool {
+	n.program.odd = false
+	return n.program.reworded != n.s.programs.reworded
+}
+
+// noteDivergence checks a node's report of different states, and calls the operator.
+func (s *run) noteDivergence(n *node, x contract.StatesDiverged) {
+	p := &s.programs
 	// A node with the files of an earlier cluster has another state, too.
-	mayDiffer := func(o *node) bool {
-		return (x.Alone == 0 || x.Alone == o.id) && (o.program.before || o.fromEarlierCluster)
-	}
-	if !s.misrecorded && !slices.ContainsFunc(s.nodes, mayDiffer) {
+	hasStranger := n.fromEarlierCluster || (!x.Withheld && s.hasNodeOfEarlierCluster())
+	switch {
+	case hasStranger:
+		return
+	case !p.changed && len(p.varying) == 0:
 		s.violate("node %d reports different states, %+v, but all nodes run the same state machine", n.id, x)
+	case x.Varies && len(p.varying) == 0 && !p.accepts:
+		s.violate("node %d takes another program for results that vary, %+v", n.id, x)
+	case x.Withheld && p.accepted != 0 && n.appliedTo() >= p.accepted:
+		s.violate("node %d withholds its state, %+v, after the acceptance at %d", n.id, x, p.accepted)
 	}
-	if x.Alone == 0 {
-		n.program.split, n.program.life = true, n.life
+	if x.Varies {
+		s.counts[CountVaried]++
+	}
+	if x.Withheld {
+		s.counts[CountWithheld]++
+		s.attendTo(n, n.life)
 	}
 }
 
-// comparisonsMax is how many writes may pass until the other program is noticed. The first record
-// after a start may cover entries that a state machine on disk does not apply again.
-const comparisonsMax = 4
+func (s *run) hasNodeOfEarlierCluster() bool {
+	for _, n := range s.nodes {
+		if n.fromEarlierCluster {
+			return true
+		}
+	}
+	return false
+}
 
-// awaitSameVersion waits until a node with the other program was noticed, and gives all nodes the
-// right one.
-func (s *run) awaitSameVersion() {
-	for tries := 0; !s.over() && s.unnoticed(); tries++ {
-		if tries == comparisonsMax {
-			s.violate("nobody notices that node %d has another state machine%s", s.nodeWithOtherVersion().id, s.describeNodes())
+// attendTo is the operator of a node that withholds its state. While faults go on, it takes its time,
+// and may go back to the release.
+func (s *run) attendTo(n *node, life int) {
+	s.after(2*s.shape.timeout, func() {
+		if !n.up || n.life != life || n.member.Withheld() == nil {
 			return
 		}
-		s.freshWrite()
-		s.within(replica.RecordInterval*3+4*s.shape.timeout, func() bool { return !s.unnoticed() })
-	}
-	odd := s.nodeWithOtherVersion()
-	if s.over() || (odd == nil && !s.misrecorded) {
-		return
-	}
-	if s.misrecorded {
-		s.shape.compare = contract.CompareOff
-	}
-	for _, n := range s.nodes {
-		if n.up && (n == odd || s.misrecorded) {
+		switch r := s.faults.rolls[ClassProgram]; {
+		case s.programs.scripted, !s.healing && r.IntN(4) > 0:
+		case !s.healing && r.IntN(2) == 0 && n.lacksRelease():
+			s.tracef("an operator gives node %d the release", n.id)
 			n.stop()
+			n.startLater()
+		default:
+			s.accept(func(error) {})
 		}
-		n.program.other = false
-		n.start()
-	}
-	s.await("the same state machine everywhere", func() bool { return s.settled() && !s.workload.pending() })
+		s.attendTo(n, life)
+	})
 }
 
-// unnoticed reports whether a member runs the other program although it could have been noticed.
-func (s *run) unnoticed() bool {
-	odd := s.nodeWithOtherVersion()
-	if odd == nil || !s.member(odd) || s.shape.compare == contract.CompareOff || odd.program.led {
-		return false
+// accept asks the leader, if there is one, to accept all differences.
+func (s *run) accept(done func(error)) {
+	p, l, isFinal := &s.programs, s.newestLeader(), s.healing
+	p.accepts = true
+	ask := func(c replica.Caller) replica.Request { return replica.Accept{Caller: c} }
+	s.admin.request(l, s.faults.rolls[ClassProgram], ask, func(result contract.Result, err error) {
+		s.tracef("an operator has accepted the differences: %v, %v", result.LogID, err)
+		if err == nil {
+			s.counts[CountAccepted]++
+			s.check.answered(l, result.LogID, true)
+			if isFinal && p.accepted == 0 {
+				p.accepted = result.LogID.Index
+			}
+		}
+		done(err)
+	})
+}
+
+// checkGivesOut is called when a node gives out its state, or something that follows from it.
+func (n *node) checkGivesOut(what string) {
+	if err := n.applier.CheckAgrees(); err != nil {
+		n.s.violate("node %d gives out %s, although %v", n.id, what, err)
 	}
-	reported := func(n *node) bool { return n != nil && n.program.split && n.program.life == n.life }
-	// While the other followers are out of reach, the leader reports it, and the node is not ready.
-	return !reported(odd) && !(reported(s.leader()) && odd.up && odd.member.CheckAgrees() != nil)
+}
+
+// checkAppendsNoCommand is called for each entry that a leader creates.
+func (n *node) checkAppendsNoCommand(f codec.Frame) {
+	if !f.Meta().Kind.Commands() || n.member == nil || n.member.Withheld() == nil || n.applier.Verdict() == nil {
+		return
+	}
+	entries, _ := f.AppendEntries(nil) // it has just been made
+	e, err := session.ReadEntry(entries[0].Data)
+	if isRecord := f.Meta().Kind == codec.EntrySession && err == nil && e.Op == session.OpRecord; !isRecord {
+		n.s.violate("node %d appends the command %v, although it withholds its state", n.id, entries[0].ID)
+	}
 }

@@ -68,6 +68,10 @@ func (n *node) endRead(r *reading, ok bool) {
 // possibly some time after the read.
 func (n *node) show(r *reading, shows codec.Index) {
 	r.given = true
+	if n.applier.CheckAgrees() != nil { // as package live does
+		n.endRead(r, false)
+		return
+	}
 	answer := func() {
 		if r.lease && n.clock.local(n.s.now) >= n.status.LeaseUntil {
 			n.endRead(r, false)

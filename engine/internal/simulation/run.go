@@ -78,19 +78,18 @@ type cluster struct {
 // Owner: the goroutine that called [Run].
 type run struct {
 	*cluster
-	// misrecorded is set once a node with another program has led, or saved its state.
-	misrecorded bool
-	id          codec.GroupID
-	seed        uint64
-	shape       shape
-	nodes       []*node // its members, and nodes that may become one
-	byHost      []*node // the same by the host's id, from 1; nil for hosts without one
-	faults      faults
-	workload    workload
-	admin       admin
-	check       checker
-	trial       *trial        // nil without a tested state machine
-	counts      [CountEnd]int // except for those that [run.result] adds
+	programs programs
+	id       codec.GroupID
+	seed     uint64
+	shape    shape
+	nodes    []*node // its members, and nodes that may become one
+	byHost   []*node // the same by the host's id, from 1; nil for hosts without one
+	faults   faults
+	workload workload
+	admin    admin
+	check    checker
+	trial    *trial        // nil without a tested state machine
+	counts   [CountEnd]int // except for those that [run.result] adds
 }
 
 // Run runs one simulated cluster. The result depends only on the options.
@@ -220,7 +219,7 @@ func (s *run) prepare() {
 	s.check.init(s)
 	s.faults.init(s)
 	if s.faults.on[ClassReversion] {
-		s.shape.compare = contract.CompareOff // it would stop nodes whose histories have branched
+		s.shape.compare = contract.CompareOff // nodes whose histories have branched would withhold their states
 	}
 	s.workload.init(s)
 	s.admin.init(s)
@@ -297,7 +296,7 @@ func (s *run) checkNotice(n *node, x notice.Notice) {
 			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Node, x.Last, x.Known)
 		}
 	case contract.StatesDiverged:
-		s.checkDivergenceReport(n, x)
+		s.noteDivergence(n, x)
 	case notice.DataReplaced:
 		s.counts[CountReplaced]++
 	case notice.NodeRemoved:

@@ -139,6 +139,9 @@ func drawShape(seed uint64) shape {
 		h.segmentBytes = int(logUniform(r, 100, wal.SegmentBytesMin)) // so that files are created and released all the time
 	}
 	h.compare = []contract.Comparison{contract.CompareOff, contract.CompareResults, contract.CompareDigests}[r.IntN(3)]
+	if h.compare == contract.CompareResults && h.events%3 > 0 {
+		h.compare = contract.CompareDefault
+	}
 	h.beside = h.flush / 4
 	h.unappliedBytes, h.forwardBytes = unappliedBytesMax, forwardBytesMax
 	h.revertsTwo = r.IntN(4) == 0

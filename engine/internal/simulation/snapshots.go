@@ -178,12 +178,15 @@ func (k *snapshotFiles) tell(e notice.Notice) {
 	switch e := e.(type) {
 	case contract.SnapshotTaken:
 		s.counts[CountSnapshots]++
+		if v := n.applier.Verdict(); v != nil && v.Record <= e.Snapshot.Index {
+			n.checkGivesOut("its state to a snapshot")
+		}
 		k.replaces(e.Snapshot)
 		s.note(32, uint64(n.id), uint64(e.Snapshot.Index))
 		k.greedy = n.rng.IntN(4) == 0 || k.greedy
 	case contract.SnapshotFailed:
 		k.failed = true
-		if !diskFault(e.Cause) && !errors.As(e.Cause, new(*contract.DivergedError)) {
+		if !diskFault(e.Cause) {
 			s.violate("node %d can't take a snapshot: %v", n.id, e.Cause)
 		}
 	case contract.SnapshotSendStarted:
@@ -219,11 +222,13 @@ func (k *snapshotFiles) Applied(meta codec.FrameMeta) {
 func (k *snapshotFiles) Install(base *codec.LogBase) {
 	n := k.n
 	n.s.counts[CountInstalls]++
+	n.program.installs++
 	if n.member.Status().Commit >= base.ID.Index && !n.member.Status().WantsSnapshot {
 		n.s.counts[CountSkips]++
 	}
 	beginsAnew := n.s.check.isImport(n.member.Status().LastLog) // the status is from before this step
-	if base.ID.Index <= n.fed && !beginsAnew && !n.fromEarlierCluster {
+	replacesWithheld := base.ID.Index == n.fed && n.member.Withheld() != nil
+	if base.ID.Index <= n.fed && !replacesWithheld && !beginsAnew && !n.fromEarlierCluster {
 		n.s.violate("node %d installs a snapshot up to %v, having applied %d", n.id, base.ID, n.fed)
 		return
 	}

@@ -24,7 +24,9 @@ type Tested struct {
 	// New returns one in its first state. Old, unless nil, returns one of an earlier version; a
 	// node runs either until it starts again.
 	New, Old func() contract.StateMachine
-	// Storage, unless nil, replaces New and Old. It returns empty storage, in which a
+	// Oldest is the oldest version of the new state machine.
+	Oldest codec.RuleVersion
+	// Storage, unless nil, replaces New. It returns empty storage, in which a
 	// [contract.OnDisk] keeps its state when its node restarts. With StartEmpty, each life of a
 	// node gets new storage instead, and the node treats the state machine like one in memory.
 	Storage    func() Storage

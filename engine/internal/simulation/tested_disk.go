@@ -31,11 +31,7 @@ func (t *trial) storage() *Storage {
 		s := t.Storage()
 		return &s
 	}
-	s := &Storage{Open: func() (contract.StateMachine, error) { return t.New(), nil }}
-	if t.Old != nil {
-		s.OpenOld = func() (contract.StateMachine, error) { return t.Old(), nil }
-	}
-	return s
+	return &Storage{Open: func() (contract.StateMachine, error) { return t.New(), nil }}
 }
 
 // stateMachine returns the tested state machine in a node's current life.
@@ -64,8 +60,11 @@ func (t *trial) open(n *node, before *subject) *subject {
 	} else {
 		x.storage = t.storage()
 	}
-	open := x.storage.Open
-	if x.storage.OpenOld != nil && !t.NoOld && !upgraded && n.versionNeeded == 0 && n.rng.IntN(2) == 0 {
+	open, hasOld := x.storage.Open, x.storage.OpenOld != nil || t.Old != nil
+	if hasOld && !t.NoOld && !upgraded && n.versionNeeded == 0 && n.rng.IntN(2) == 0 {
+		if t.Old != nil { // it knows nothing of the storage
+			x.storage = &Storage{OpenOld: func() (contract.StateMachine, error) { return t.Old(), nil }}
+		}
 		x.name, x.old, open = x.name+" (old version)", true, x.storage.OpenOld
 	}
 	if t.Before != nil {
@@ -73,7 +72,7 @@ func (t *trial) open(n *node, before *subject) *subject {
 	}
 	x.open(open)
 	_, onDisk := x.tested.(contract.OnDisk)
-	x.keepsDisk = onDisk && t.Storage != nil && !t.StartEmpty
+	x.keepsDisk = onDisk && t.Storage != nil && !t.StartEmpty && (!x.old || t.Old == nil)
 	return x
 }
 

@@ -35,10 +35,11 @@ func (n *node) tooOld() bool { return n.machine.version < n.drawVersion() }
 // RuleVersions implements [contract.Versioned].
 func (m *machine) RuleVersions() (oldest, newest codec.RuleVersion) { return 1, max(m.version, 1) }
 
-// RuleVersions implements [contract.Versioned].
+// RuleVersions implements [contract.Versioned]. The old state machine hides the versions that the new
+// one has dropped, since a real cluster has left those before such an upgrade.
 func (x *subject) RuleVersions() (oldest, newest codec.RuleVersion) {
 	has := pipeline.VersionsOf(x.tested)
-	return max(has.Oldest, 1), max(has.Newest, 1)
+	return max(has.Oldest, min(x.t.Oldest, has.Newest), 1), max(has.Newest, 1)
 }
 
 // refusedForVersion upgrades a node that has stopped, or did not start, because it lacks a version.

@@ -285,6 +285,9 @@ func (w *workload) answered(n *node, number uint64, r contract.Result, err error
 	switch {
 	case err == nil:
 		w.s.check.answered(n, r.LogID, !o.sent)
+		if !o.sent {
+			n.checkGivesOut("a result")
+		}
 		w.happened(n, number, r)
 	case errors.As(err, &lost):
 		w.outcomeUnknown(number)
@@ -299,7 +302,7 @@ func (w *workload) answered(n *node, number uint64, r contract.Result, err error
 func notDone(err error) bool {
 	return errors.Is(err, errRefused) || errors.Is(err, contract.ErrStopped) || errors.Is(err, contract.ErrBusy) ||
 		errors.As(err, new(*contract.NotLeaderError)) || errors.As(err, new(*contract.ForwardError)) ||
-		errors.As(err, new(*contract.ContextError))
+		errors.As(err, new(*contract.ContextError)) || errors.As(err, new(*contract.DivergedError))
 }
 
 // happened records that a client was told that its entry was applied, and where.
@@ -322,7 +325,8 @@ func (w *workload) isAnswer(data []byte, at codec.Index) bool {
 		return false
 	}
 	answer := codec.Index(binary.LittleEndian.Uint64(data))
-	return answer == at || (answer == ^at && w.s.faults.injected[ClassProgram] > 0)
+	mayDiffer := w.s.programs.changed || len(w.s.programs.varying) > 0
+	return answer == at || (mayDiffer && uint32(answer) == uint32(at))
 }
 
 // acknowledge records that a client knows its entry to be applied.

@@ -21,6 +21,10 @@ import (
 //
 // A log that is over its limit, or whose disk is nearly full, needs the space now, so the follower
 // waits less; see [skipping.skipUrgently].
+//
+// A follower that withholds its state takes no snapshot, so all entries after its newest one count as
+// its backlog. The leader's snapshot then also ends its verdict. That too is the last resort, since it
+// would hide a forgotten version from a rolling upgrade.
 
 const (
 	// keptBacklogRatio is how many times larger than the remaining room a backlog within [Keep]
@@ -81,16 +85,16 @@ func (k *skipping) round() {
 		k.since, k.appliedThen = max(1, now), g.applier.Applied()
 	}
 	k.countBacklog()
-	k.shareBacklog(k.bytes)
+	k.shareBacklog(k.backlog())
 	if now < k.checkAt {
 		return
 	}
 	behindForLong := now >= k.since.Add(g.cfg.ElectionTimeoutMax)
-	grows := k.bytes > k.before
+	grows := k.backlog() > k.before
 	if grows && behindForLong && k.gainsBySkipping() {
 		k.skipIfSpaceIsNeeded()
 	}
-	k.before, k.checkAt = k.bytes, now.Add(g.cfg.ElectionTimeoutMax/4)
+	k.before, k.checkAt = k.backlog(), now.Add(g.cfg.ElectionTimeoutMax/4)
 }
 
 // maySkip reports whether this is a follower whose state machine is behind, and not restoring.
@@ -103,6 +107,14 @@ func (k *skipping) maySkip() bool {
 		return false
 	}
 	return !g.load.timer.running.Load()
+}
+
+// backlog returns the size of the committed entries that only a peer's snapshot lets the log purge now.
+func (k *skipping) backlog() int64 {
+	if g := k.g; g.member.Withheld() != nil {
+		return k.bytes + g.sizes.total - g.marked
+	}
+	return k.bytes
 }
 
 // countBacklog adds the frames that were committed since the last round.
@@ -139,7 +151,7 @@ func (k *skipping) shareBacklog(bytes int64) {
 // fill that together, so it is the sum of their backlogs. A group with less than the mean counts as
 // if all had as little, so that the large ones skip first.
 func (k *skipping) backlogOnDisk() int64 {
-	return min(k.g.limits.backlogBytes.Load(), k.bytes*k.g.limits.backlogs.Load())
+	return min(k.g.limits.backlogBytes.Load(), k.backlog()*k.g.limits.backlogs.Load())
 }
 
 // noteGiven removes a frame from the backlog.
@@ -157,7 +169,7 @@ func (k *skipping) gainsBySkipping() bool {
 	perSecond := (applied - float64(k.appliedThen)) / time.Duration(g.member.Now()-k.since).Seconds()
 	restore := time.Duration(g.load.timer.took.Load())
 	slowerThanRestore := float64(k.counted)-applied > perSecond*restore.Seconds()
-	return k.bytes > g.size() && slowerThanRestore
+	return k.backlog() > g.size() && (slowerThanRestore || g.member.Withheld() != nil)
 }
 
 // skipIfSpaceIsNeeded reads the free space in a job, since a round must not wait for a disk.
@@ -186,8 +198,8 @@ func (k *skipping) skipUrgently(keep int64) {
 	if k.since == 0 || !k.maySkip() {
 		return
 	}
-	shrinks := k.bytes < k.before
-	if k.bytes <= keep || shrinks {
+	shrinks := k.backlog() < k.before
+	if k.backlog() <= keep || shrinks {
 		return
 	}
 	// A slow Restore leaves a backlog that may exceed the limit by itself. Apply gets time to show
@@ -214,7 +226,7 @@ func (k *skipping) needsSpace(room int64) bool {
 func (k *skipping) keepsBacklog() bool {
 	g := k.g
 	entries := int64(k.counted) - int64(g.member.Given())
-	return entries <= g.cfg.Keep.Entries && k.bytes <= g.cfg.Keep.Bytes
+	return entries <= g.cfg.Keep.Entries && k.backlog() <= g.cfg.Keep.Bytes
 }
 
 // skipAhead asks for a snapshot of at least half of the backlog. The leader usually has one
@@ -222,6 +234,10 @@ func (k *skipping) keepsBacklog() bool {
 func (k *skipping) skipAhead() {
 	g := k.g
 	given := g.member.Given()
+	if !g.member.Skips() && g.member.Withheld() != nil {
+		g.log.Warn("this node withholds its state and its log needs space, so it gets the leader's state", "bytes", k.backlog())
+		g.member.SkipTo(given)
+	}
 	if g.member.Skips() || k.counted <= given {
 		return
 	}

@@ -5,10 +5,11 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 )
 
-// A leader can't capture its state while a restore through the log is open, or while it rebuilds
-// its sessions. Both end only when further entries are committed. If that needs a voter which lacks
-// purged entries, and no snapshot with a state exists, each would wait for the other for ever. That
-// is the usual situation with state machines on disk, whose snapshots have no state.
+// A leader can't capture its state while a restore through the log is open, while it rebuilds its
+// sessions, or while it withholds its state. These end only when further entries are committed. If
+// that needs a voter which lacks purged entries, and no snapshot with a state exists, each would wait
+// for the other for ever. That is the usual situation with state machines on disk, whose snapshots
+// have no state.
 //
 // The leader then sends that voter only the base of its newest snapshot, as it would to a witness.
 // The voter begins its log there and acknowledges entries, but applies none. It asks for the state
@@ -69,7 +70,7 @@ func (ss *sending) needsBase(s *send, peer *consensus.PeerStatus) bool {
 		return false
 	}
 	// If the state can be captured, the peer only has to wait for the next snapshot.
-	if !g.collects() && !g.rebuildsSessions() {
+	if !g.collects() && !g.rebuildsSessions() && g.member.Withheld() == nil {
 		return false
 	}
 	_, exists := g.find(s.to.AtLeast, withState)

@@ -88,9 +88,10 @@ func TestHostWithADivergedGroupIsNotReady(t *testing.T) {
 		testbed.Until(t, "the host to be ready", ready)
 		time.Sleep(2 * time.Second)
 
-		<-reopen(3).Done()
-		if !diverged() {
-			t.Error("the host is ready although its replay has stopped a group")
+		differs := reopen(3)
+		testbed.Until(t, "the host to notice the replay", diverged)
+		if err := differs.Close(); err != nil {
+			t.Fatal(err)
 		}
 		h.OpenGroup(2, 3)
 		testbed.Until(t, "the host to be ready with the right program", ready)

@@ -127,6 +127,7 @@ func testLeaderThatCanApplyNothingAnswersWhenItLeaves(t *testing.T) {
 	o, _ := testbed.Kept(testbed.Options{Nodes: 2, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
 		testbed.LongTimeouts(cfg) // the leader would hand over to the other one after the longest timeout
+		testbed.NoRecords(cfg)    // or it would append no write before it has replayed its log
 	}})
 	c := testbed.Start(t, o)
 	c.Fill(5)

@@ -70,23 +70,17 @@ func eachComparison(t *testing.T, test func(t *testing.T, by engine.Comparison))
 	}
 }
 
-// stops waits until a node has stopped because its state machine differs from all others, and
-// removes it from the cluster.
-func stops(c *testbed.Cluster, id codec.NodeID) *engine.DivergedError {
+// withholds waits until a node withholds its state, and checks that it keeps running.
+func withholds(c *testbed.Cluster, id codec.NodeID) *engine.DivergedError {
 	c.T.Helper()
-	select {
-	case <-c.Nodes[id].Done():
-	case <-time.After(time.Minute):
-		c.T.Fatalf("node %d, whose state machine differs, runs on", id)
-	}
+	n := c.Nodes[id]
 	var diverged *engine.DivergedError
-	if err := c.Nodes[id].Err(); !errors.As(err, &diverged) || diverged.Node != id || engine.ClassOf(diverged) != engine.ClassBroken {
-		c.T.Fatalf("node %d stops with %v", id, err)
+	testbed.Until(c.T, fmt.Sprint("node ", id, " to withhold its state"), func() bool {
+		return n.Metrics().Withheld && errors.As(n.Ready(c.T.Context()), &diverged)
+	})
+	if diverged.Node != id || engine.ClassOf(diverged) != engine.ClassBroken || n.Err() != nil {
+		c.T.Fatalf("node %d is not ready with %v, and has stopped with %v", id, diverged, n.Err())
 	}
-	if err := c.Nodes[id].Close(); !errors.Is(err, diverged) {
-		c.T.Errorf("node %d is closed with %v", id, err)
-	}
-	delete(c.Nodes, id)
 	return diverged
 }
 
@@ -105,8 +99,8 @@ func compared(c *testbed.Cluster) {
 	}
 }
 
-// TestNodeWithAnotherStateMachineStops, while the other two continue.
-func TestNodeWithAnotherStateMachineStops(t *testing.T) {
+// TestNodeWithAnotherStateMachineWithholds, while the other two continue.
+func TestNodeWithAnotherStateMachineWithholds(t *testing.T) {
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
 		testbed.Watched(t, func(t *testing.T) {
 			const odd = codec.NodeID(2)
@@ -115,13 +109,13 @@ func TestNodeWithAnotherStateMachineStops(t *testing.T) {
 			c := testbed.Start(t, versions(testbed.Options{Nodes: 3, Memory: true}, by, others))
 			told := testbed.Events(t, c.Leader(), engine.EventStatesDiverged)
 			at := c.Propose("a").LogID.Index
-			if e := stops(c, odd); e.First > at || e.Last < at {
+			if e := withholds(c, odd); e.First > at || e.Last < at {
 				t.Errorf("the states parted with entry %d; the node says %v", at, e)
 			}
 			if e := testbed.AwaitEvent(t, told, testbed.AnyEvent[engine.StatesDiverged]); e.Alone != odd {
 				t.Errorf("the leader tells %+v, node %d is alone", e, odd)
 			}
-			compared(c)
+			c.Propose("b")
 			c.Agree(2)
 		})
 	})
@@ -177,7 +171,7 @@ func brisk(cfg *engine.Config) {
 }
 
 // TestRestartWithAnotherStateMachine: a node restarts with another version, from a snapshot and a
-// few later entries. It stops although there are no more writes.
+// few later entries. It notices that although there are no more writes.
 func TestRestartWithAnotherStateMachine(t *testing.T) {
 	t.Parallel()
 	eachComparison(t, func(t *testing.T, by engine.Comparison) {
@@ -199,9 +193,10 @@ func TestRestartWithAnotherStateMachine(t *testing.T) {
 			c.Close(odd)
 			others.Store(odd, true)
 			c.Open(odd)
-			if e := stops(c, odd); e.First > last {
-				t.Errorf("the node stops with %v, its states parted up to entry %d", e, last)
+			if e := withholds(c, odd); e.First > last {
+				t.Errorf("the node says %v, its states parted up to entry %d", e, last)
 			}
+			c.Close(odd)
 			others.Delete(odd)
 			c.Open(odd) // by its own snapshot, which the right version wrote
 			compared(c)

@@ -17,6 +17,7 @@ import (
 type pinnedCluster struct {
 	*nodes
 	name string
+	keep engine.LogKeep
 	// old is a command that was written below level 6. Only node 3 has it in a snapshot.
 	old usedSerial
 }
@@ -36,7 +37,7 @@ func unpackPinned(t *testing.T) *pinnedCluster {
 
 func (c *pinnedCluster) config(id engine.NodeID) engine.Config {
 	return engine.Config{
-		NodeID: id, ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)),
+		NodeID: id, ClusterID: c.name, Dir: filepath.Join(c.dir, fmt.Sprint(id)), Keep: c.keep,
 		Transport: &lateTransport{net: c.net, id: id, cluster: c.name},
 	}
 }
@@ -98,7 +99,7 @@ func TestReusedSerialAfterRecover(t *testing.T) {
 		used := useSerial(t, old.leader())
 		old.snapshotAndClose()
 
-		c := &pinnedCluster{nodes: newNodes(t, t.TempDir()), name: "recovered"}
+		c := &pinnedCluster{nodes: newNodes(t, t.TempDir()), name: "recovered", keep: engine.LogKeep{Entries: 1000}}
 		c.must(engine.Recover(c.config(1), engine.StoppedNode{Dir: old.config(1).Dir}, "one"))
 		c.open(1, 2)
 		_, err := c.rafts[1].WaitLeader(c.ctx)

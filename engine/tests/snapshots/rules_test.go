@@ -125,9 +125,7 @@ func (b *bank) refuseHastyProgram() {
 			b.T.Errorf("node %d serves the balance %d", id, b.accounts[id].balance.Load())
 		}
 		cancel()
-		if b.Nodes[id].Err() != nil {
-			stops(b.Cluster, id)
-		}
+		withholds(b.Cluster, id)
 	}
 	b.restart(oldProgram, all...)
 	b.wantBalance(1000)
@@ -233,11 +231,12 @@ func TestDifferenceWhileAFollowerIsDown(t *testing.T) {
 		b.wantBalance(100)
 		time.Sleep(2 * time.Second)
 		b.restart(hastyProgram, other)
-		stops(b.Cluster, other)
+		withholds(b.Cluster, other)
 	})
 }
 
-func TestFollowerThatDiffersNeverLeads(t *testing.T) {
+// Only the follower that differs has the last entries. It is elected, and hands over.
+func TestFollowerThatDiffersHandsOver(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		b, odd, other := oddBank(t, func(*bank, codec.NodeID) {})
 		b.Close(other)
@@ -249,7 +248,14 @@ func TestFollowerThatDiffersNeverLeads(t *testing.T) {
 		time.Sleep(time.Second)
 		b.Close(b.Leader().NodeID())
 		b.restart(oldProgram, other)
-		stops(b.Cluster, odd.NodeID())
+		testbed.Until(t, "a write", func() bool {
+			result, err := b.Nodes[other].Submit(t.Context(), engine.Proposal{Data: []byte("deposit"), Forward: true})
+			if (err == nil && string(result.Data) != "300") || engine.FateOf(err) == engine.FateUnknown {
+				t.Fatalf("the write returns %q, %v; want the balance 300", result.Data, err)
+			}
+			return err == nil
+		})
+		withholds(b.Cluster, odd.NodeID())
 	})
 }
 
@@ -297,6 +303,7 @@ func TestRollingUpgradeToANewRule(t *testing.T) {
 		for _, id := range states {
 			b.restart(newProgram, id)
 			b.deposit(1)
+			testbed.Until(t, "a state for the snapshot", func() bool { return b.Nodes[id].Ready(t.Context()) == nil })
 			b.Snapshot(id)
 			b.restart(newProgram, slices.Compact([]codec.NodeID{id, b.Leader().NodeID()})...)
 		}

@@ -36,7 +36,7 @@ var silentEnds = map[string]string{"Watch": "an iterator ends", "EventStream.All
 	"GroupEvents.All": "an iterator ends", "GroupEvents.Next": "ends like EventStream.Next",
 	"Host.SpreadLeaders": "ends like TransferLeadership", "Host.Remove": "does not begin",
 	"Raft.SubmitAsync": "tells its callback; see TestSubmitAsyncLeavesWithItsContext", "Host.Alive": "ends like Raft.Alive", "Host.Ready": "ends like Raft.Ready",
-	"StoppedNode.Replay": "waits for nothing", "Raft.Dissolve": "ends like ChangeMembership"}
+	"StoppedNode.Replay": "waits for nothing", "StoppedNode.ReplayFrom": "waits for nothing", "Raft.Dissolve": "ends like ChangeMembership"}
 
 // TestEndedContextsSayWhatWasWaitedFor, for every exported call with a context.
 func TestEndedContextsSayWhatWasWaitedFor(t *testing.T) {
@@ -112,6 +112,7 @@ func cutOffCalls(leader *engine.Raft, s *engine.Session, serial uint64, lead eng
 	commit, quorum := "waiting for a proposal to be committed and applied", "no write quorum has answered"
 	nothing := func() error { return nil }
 	return []waiting{
+		{"Trigger.Accept", func(ctx context.Context) error { return testbed.Err(leader.Trigger().Accept(ctx)) }, "waiting for the acceptance to be applied"},
 		{"Raft.TrustClock", func(ctx context.Context) error { return testbed.Err(leader.TrustClock(ctx)) }, "waiting for the time to be committed"},
 		{"Raft.Propose", func(ctx context.Context) error { return testbed.Err(leader.Propose(ctx, x)) }, commit},
 		{"Raft.ProposeBatch", func(ctx context.Context) error { return testbed.Err(leader.ProposeBatch(ctx, [][]byte{x, x})) }, commit},

@@ -364,7 +364,7 @@ var elsewhereProven = map[string]string{
 	"ContextError":                "tests/writes/session_fate_test.go TestCauseOfAContextSettlesNothing",
 	"OverloadError":               "tests/writes/overload_test.go TestOverloadIsRefusedAndTheRestAnswered",
 	"RuleVersionError":            "tests/snapshots/rules_test.go TestVersionFollowsTheData",
-	"DivergedError":               "tests/snapshots/compare_test.go TestNodeWithAnotherStateMachineStops",
+	"DivergedError":               "tests/snapshots/compare_test.go TestNodeWithAnotherStateMachineWithholds",
 	"DiskStallError":              "tests/observability/event_test.go TestEventsOfADisk",
 	"ApplyStallError":             "tests/membership/leadership_test.go TestLeaderWhoseStateMachineHangs",
 	"ForwardError":                "tests/writes/forward_test.go TestLeaderAnswersForwardedProposals",
