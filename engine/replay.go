@@ -15,7 +15,7 @@ type Replayed struct {
 	// Last is the last entry of the replay.
 	Snapshot, Last LogID
 	// Agreed counts the log's records with which the state machine has agreed; see
-	// [Config].Compare. With 0, the replay has proved nothing.
+	// [Config].Compare. With 0, as when Apply returns no results, the replay has proved nothing.
 	Agreed uint64
 }
 

@@ -24,16 +24,15 @@ type Verdict struct {
 	// MayVary is set if the fields below can show that results vary by design. A replay can't, since
 	// nodes that replay a changed rule from different snapshots also differ from each other.
 	MayVary bool
-	// Sum is this state machine's value for Record.
-	Sum uint64
-	// Latest is the newest record of the same leader that was compared, and LatestAgrees the outcome.
-	// Another leader may run another program.
-	Latest       codec.Index
-	LatestAgrees bool
-	// Again says that an earlier difference of this process was accepted.
+	// Writer is the leader that wrote Record.
+	Writer codec.NodeID
+	// Loaded is the last entry that this state machine has not applied itself.
+	Loaded codec.Index
+	// Sum is its value for Record, and LatestSum that for Latest, the newest record that was compared.
+	Sum, LatestSum uint32
+	Latest         codec.Index
+	// Again says that results have varied before, or differ soon after they were accepted.
 	Again bool
-
-	leader codec.LeaderID
 }
 
 // Concerns reports whether a saved state may have the difference. It is that of a snapshot at base,
@@ -43,6 +42,9 @@ func (v *Verdict) Concerns(base, held codec.Index) bool {
 	return base < v.Record && max(base, held) >= v.First
 }
 
+// probationRecords is for how many records a difference counts as [Verdict].Again after an acceptance.
+const probationRecords = 8
+
 // verdicts is what an applier has concluded from the records.
 //
 // Owner: the applier's goroutine; any goroutine may read the atomic fields.
@@ -51,8 +53,8 @@ type verdicts struct {
 	strict bool
 	// loaded is the last entry of the state that was loaded.
 	loaded codec.Index
-	// accepted becomes [Verdict].Again.
-	accepted bool
+	// onProbation is how many records must still agree since this process's difference was accepted.
+	onProbation int
 
 	standing atomic.Pointer[Verdict]
 	// varied has the first difference that the log has excused.
@@ -82,8 +84,11 @@ func (a *Applier) CheckAgrees() error {
 	return nil
 }
 
+// Varied reports whether the log has excused a difference since the start, or the last acceptance.
+func (a *Applier) Varied() bool { return a.verdicts.varied.Load() != nil }
+
 // Differs reports whether there is an [Applier.Difference].
-func (a *Applier) Differs() bool { return a.Verdict() != nil || a.verdicts.varied.Load() != nil }
+func (a *Applier) Differs() bool { return a.Verdict() != nil || a.Varied() }
 
 // Difference returns the entries of the verdict, or else the first ones whose results have varied.
 func (a *Applier) Difference() Span {
@@ -99,7 +104,7 @@ func (a *Applier) Difference() Span {
 // Excused returns the newest applied record that has tolerated differences, 0 for none.
 func (a *Applier) Excused() codec.Index { return codec.Index(a.verdicts.excused.Load()) }
 
-// Agreed returns the number of records with which the state machine has agreed.
+// Agreed returns the number of records, with results or a digest, with which the state machine has agreed.
 func (a *Applier) Agreed() uint64 { return a.verdicts.agreed.Load() }
 
 // tolerates reports whether a record lets results vary. A strict program believes that only of its
@@ -111,9 +116,11 @@ func (a *Applier) tolerates(r *takenRecord) bool {
 // judge notes the outcome of a record. sum is this state machine's value.
 func (a *Applier) judge(r *takenRecord, covered Span, sum uint64, agrees bool) {
 	c, standing := &a.verdicts, a.Verdict()
-	if agrees {
+	if agrees && sum != 0 { // without results there was nothing to compare
 		c.agreed.Add(1)
+		c.onProbation = max(0, c.onProbation-1)
 	}
+	short := uint32(sum ^ sum>>32)
 	switch {
 	case agrees && standing != nil && standing.Record == r.at:
 		a.setVerdict(nil) // it is from before this start, and the saved state is sound
@@ -123,12 +130,12 @@ func (a *Applier) judge(r *takenRecord, covered Span, sum uint64, agrees bool) {
 		// If a part of either sum was loaded, it may be that of another program.
 		isNew := r.at > a.ReplayEnd() && c.loaded < covered.First && !r.loaded
 		a.setVerdict(&Verdict{
-			Span: covered, Record: r.at, MayVary: isNew && !c.strict, Sum: sum, Latest: r.at, Again: c.accepted,
-			leader: r.leader,
+			Span: covered, Record: r.at, MayVary: isNew && !c.strict, Writer: r.writer, Loaded: c.loaded,
+			Sum: short, LatestSum: short, Latest: r.at, Again: c.onProbation > 0 || a.Varied(),
 		})
-	case standing != nil && standing.MayVary && standing.leader == r.leader:
+	case standing != nil && standing.MayVary:
 		next := *standing
-		next.Latest, next.LatestAgrees = r.at, agrees
+		next.Latest, next.LatestSum = r.at, short
 		a.setVerdict(&next)
 	}
 }
@@ -144,7 +151,9 @@ func (a *Applier) excuse(r *takenRecord) {
 	isEarlier := v != nil && v.Record < r.at
 	switch {
 	case r.by == byAcceptance:
-		c.accepted = c.accepted || (a.Differs() && r.at > a.ReplayEnd())
+		if a.Differs() && r.at > a.ReplayEnd() {
+			c.onProbation = probationRecords
+		}
 		c.varied.Store(nil)
 		if isEarlier {
 			a.setVerdict(nil)

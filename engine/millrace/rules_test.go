@@ -75,10 +75,10 @@ func TestDivergedNode(t *testing.T) {
 	if !strings.Contains(says, "is complete") || !strings.Contains(says, "node 3 diverged") || strings.Contains(says, "state of node 3,") {
 		t.Errorf("backup says %q", says)
 	}
-	if out := c.do("accept", "--dry-run"); !strings.HasPrefix(out, "node 3 first differed") || strings.Count(out, "\n") != 1 || !c.nodes[3].raft.Metrics().Withheld {
+	if out := c.do("accept", "--dry-run"); !strings.HasPrefix(out, "node 3 at ") || strings.Count(out, "\n") != 1 || !c.nodes[3].raft.Metrics().Withheld {
 		t.Errorf("a dry run prints %q", out)
 	}
-	if out := c.do("accept"); !strings.HasPrefix(out, "node 3 first differed") || !strings.Contains(out, "are accepted") {
+	if out := c.do("accept"); !strings.HasPrefix(out, "node 3 at ") || !strings.Contains(out, "are accepted") {
 		t.Errorf("accept prints %q", out)
 	}
 	c.do("status", "--wait")

@@ -369,7 +369,7 @@ func writeRules(w io.Writer, reports []*report) {
 		nodes[kind] = append(nodes[kind], id)
 	}
 	if unknown != nil {
-		nodes["the data needs unknown rule versions"] = unknown
+		nodes["the rule version that the data needs is not known for"] = unknown
 	}
 	for _, kind := range slices.Sorted(maps.Keys(nodes)) {
 		fmt.Fprintf(w, "%s: %s\n", kind, strings.Trim(fmt.Sprint(nodes[kind]), "[]"))

@@ -9,6 +9,8 @@ type Settings struct {
 	FS vfs.FS
 	// KeepsForMembers keeps entries for members that are away, as if Keep were unset.
 	KeepsForMembers bool
+	// Program replaces the checksum of the executable, unless it is 0.
+	Program uint32
 }
 
 // Of returns the settings of an *engine.Config. Package engine sets it when it is initialized.

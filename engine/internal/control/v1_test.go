@@ -111,10 +111,8 @@ func TestMessagesOfNewerLevels(t *testing.T) {
 
 func TestStateCheckKeepsItsFields(t *testing.T) {
 	t.Parallel()
-	for _, agrees := range []bool{false, true} {
-		sent := StateCheck{Step: StateMayVary, First: 5, Last: 8, Record: 9, Sum: 1<<63 + 1, Latest: 1 << 47, LatestAgrees: agrees}
-		if _, p := sent.encode(3); Decode(&p) != sent {
-			t.Errorf("%+v arrives as %+v", sent, Decode(&p))
-		}
+	sent := StateCheck{Step: StateMayVary, First: 5, Last: 8, Record: 9, Loaded: 1 << 46, Latest: 1 << 47, Sum: 1<<31 + 1, LatestSum: 1<<31 + 2}
+	if _, p := sent.encode(3); Decode(&p) != sent {
+		t.Errorf("%+v arrives as %+v", sent, Decode(&p))
 	}
 }

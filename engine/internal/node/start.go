@@ -229,7 +229,7 @@ func (s *starting) startApplier() (err error) {
 	if s.cfg.Idle {
 		manual = func() time.Duration { return 0 }
 	} else {
-		from.Verdict = member.StandingVerdict(from.Base.ID.Index, from.Held())
+		from.Verdict = member.StandingVerdict(from.Saved())
 	}
 	wake := func() { driver.Post(func(*replica.Inbox) {}) }
 	s.Applier, err = s.Snapshots.Start(s.cfg.Machine, member, from, &s.found.Log, manual, pipeline.ApplierEvents{

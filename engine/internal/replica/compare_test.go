@@ -48,23 +48,25 @@ func TestLostMessagesAboutStates(t *testing.T) {
 
 func TestOnlyChanceCountsAsVarying(t *testing.T) {
 	t.Parallel()
-	report := func(first codec.Index, sum uint64, latest codec.Index, agrees bool) control.StateCheck {
-		return control.StateCheck{Record: first, Sum: sum, Latest: latest, LatestAgrees: agrees}
+	// A member has loaded a state, and first differed at a record with a sum. At record 30 it has another.
+	report := func(loaded, record codec.Index, sum, latestSum uint32) control.StateCheck {
+		return control.StateCheck{Loaded: loaded, First: record - 2, Record: record, Sum: sum, Latest: 30, LatestSum: latestSum}
 	}
+	const led = 6
 	for _, c := range []struct {
 		name string
 		a, b control.StateCheck
 		want codec.Index
 	}{
-		{"a duration", report(10, 1, 10, false), report(10, 2, 10, false), 10},
-		{"a map that differs by turns", report(10, 1, 20, true), report(20, 2, 20, false), 10},
-		{"the same new rule", report(10, 1, 20, false), report(10, 1, 20, false), 0},
-		{"a new rule that reached one node later", report(10, 1, 20, false), report(20, 2, 20, false), 0},
-		{"an error that only the first node has made", report(10, 1, 30, false), report(20, 2, 30, true), 0},
-		{"reports about different records", report(10, 1, 15, true), report(20, 2, 20, false), 0},
+		{"a duration", report(0, 10, 1, 1), report(0, 10, 2, 2), 10},
+		{"a clock that the followers first read alike", report(0, 10, 1, 2), report(0, 10, 1, 3), 10},
+		{"a map that differs by turns", report(0, 10, 1, 1), report(0, 20, 2, 2), 10},
+		{"the same new rule", report(0, 10, 1, 2), report(0, 10, 1, 2), 0},
+		{"a new rule that reached one node later", report(0, 10, 1, 3), report(15, 20, 2, 4), 0},
+		{"a leader with another rule than the one before", report(0, 5, 1, 3), report(0, 20, 2, 4), 0},
 	} {
 		for _, reports := range [][]control.StateCheck{{c.a, c.b}, {c.b, c.a}} {
-			if got := variesSince(reports); got != c.want {
+			if got := variesSince(reports, led); got != c.want {
 				t.Errorf("%s: results vary since %d, want %d", c.name, got, c.want)
 			}
 		}

@@ -37,7 +37,7 @@ func (n *node) config() *lifecycle.Config {
 		ClusterID: clusterID, Witness: n.witness, Compression: h.compression, Compare: h.compare,
 		UnappliedBytesMax: h.unappliedBytes, ForwardBytesMax: n.drawForwardBytes(), ProposalBytesMax: 1 << 20, FrameBytesMax: h.frameBytes(),
 		ForwardTimeout: 8 * h.timeout, SessionsMax: h.sessionsMax, SessionBytesMax: h.sessionBytes, Shared: n.parts.Shared,
-		EntryTime: n.beginTime(), TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(),
+		EntryTime: n.beginTime(), TickInterval: h.tick, MemberData: n.memberData, OnDisk: n.onDisk(), Program: n.executable(),
 	}
 	member.Config = consensus.Config{
 		Node: n.id, Group: n.s.id, Witness: n.witness, SnapshotForEmpty: n.lot(0xe397)%2 == 0,

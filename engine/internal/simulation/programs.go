@@ -62,6 +62,9 @@ func (n *node) wording() uint64 {
 	return 0
 }
 
+// executable returns the checksum of a node's. In half of the runs, the wording is a setting.
+func (n *node) executable() uint32 { return uint32(1 + n.wording()&mix(n.s.seed, 0xe8ec)) }
+
 // Digest implements [contract.Digester].
 func (m *machine) Digest() uint64 { return mix(m.hash, uint64(m.index)) + m.n.wording() }
 

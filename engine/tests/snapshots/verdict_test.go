@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
+	"github.com/millrace/millrace/internal/door"
 )
 
 func rewordedProgram() *account { return &account{remark: func() string { return " euros" }} }
@@ -128,6 +129,68 @@ func TestFollowersWithTheSameNewRuleWithhold(t *testing.T) {
 			}
 		})
 	}
+}
+
+// quietAccount answers only the command "balance".
+type quietAccount struct{ *account }
+
+func (q quietAccount) Apply(entries []engine.Entry, results []engine.Result) error {
+	err := q.account.Apply(entries, results)
+	for i := range entries {
+		if string(entries[i].Data) != "balance" {
+			results[i].Data = nil
+		}
+	}
+	return err
+}
+
+// Each follower begins the new rule at another entry, so the next balance has three values.
+func TestNewRuleWithoutResultsIsNoVariation(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		next := oldProgram
+		c := testbed.Start(t, testbed.Options{Nodes: 3, Machine: func(codec.NodeID) (engine.StateMachine, *testbed.Register) {
+			return quietAccount{next()}, testbed.NewRegister()
+		}})
+		followers := c.Others(c.Leader().NodeID())
+		next = hastyProgram
+		for _, id := range followers {
+			c.Propose("deposit")
+			time.Sleep(recorded)
+			c.Snapshot(id)
+			c.Close(id)
+			cfg := c.Configs[id]
+			door.Of(&cfg).Program = 2
+			c.Configs[id] = cfg
+			c.Open(id)
+		}
+		time.Sleep(recorded)
+		c.Propose("balance")
+		time.Sleep(recorded)
+		for _, id := range followers {
+			withholds(c, id)
+		}
+	})
+}
+
+// An acceptance does not excuse a difference long after it.
+func TestOnlyFollowerThatDiffersMuchLaterWithholds(t *testing.T) {
+	testbed.Virtually(t, func(t *testing.T) {
+		b := startBank(t, testbed.Options{Nodes: 2}, oldProgram)
+		_, follower := b.Follower()
+		id := follower.NodeID()
+		for range 2 {
+			b.accounts[id].balance.Add(1)
+			b.deposit(1)
+			time.Sleep(recorded)
+			withholds(b.Cluster, id)
+			b.accounts[id].balance.Add(-1)
+			b.accept()
+			for range 10 {
+				b.deposit(1)
+				time.Sleep(time.Second)
+			}
+		}
+	})
 }
 
 func TestOnlyFollowerWhoseResultsVaryNeedsOneAcceptance(t *testing.T) {
