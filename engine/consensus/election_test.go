@@ -338,3 +338,20 @@ func TestOneCandidateRestartsTheTimeoutForOneTurn(t *testing.T) {
 	}
 	want(t, "the candidate has had its turn", l.now >= end.Add(-testTimeouts), true)
 }
+
+// A leader in a crash loop would otherwise win each election before another node campaigns.
+func TestLeaderThatSucceedsItselfWaitsForATurn(t *testing.T) {
+	l := openOf(t, 1, one, codec.Vote{})
+	answer := func(term codec.Term) codec.Status {
+		out := l.voteRequest(asked(term, 2), first)
+		return l.only(append(out.Now, out.AfterFlush...)).Status
+	}
+	l.heartbeat(won(10, 2), first, 0)
+	want(t, "after its first restart", answer(20), codec.StatusOK)
+	l.flush()
+	l.heartbeat(won(20, 2), first, 0)
+	l.flush()
+	want(t, "after its second", answer(30), codec.StatusRefused)
+	l.now = l.now.Add(l.c.cfg.Turn())
+	want(t, "a turn later", answer(40), codec.StatusOK)
+}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/door"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 func rewordedProgram() *account { return &account{remark: func() string { return " euros" }} }
@@ -313,6 +315,64 @@ func TestVerdictOnAStoredStateOutlastsRestarts(t *testing.T) {
 			t.Errorf("after the acceptance: %v", err)
 		}
 	})
+}
+
+// tightDisk always has little more than the reserve of a log.
+type tightDisk struct{ vfs.FS }
+
+func (tightDisk) FreeBytes(string) (int64, error) { return 36<<20 + 512<<10, nil }
+
+// brittle is a stored account whose Restore fails while refuses is set.
+type brittle struct {
+	storedAccount
+	refuses *atomic.Bool
+}
+
+func (s brittle) Restore(r io.Reader) error {
+	if s.refuses.Load() {
+		return errors.New("no space left")
+	}
+	return s.storedAccount.Restore(r)
+}
+
+// A node that withholds can't purge its log, so it gets the leader's state. Only that ends its verdict,
+// and not the arrival of the snapshot.
+func TestWithholdingNodeThatNeedsSpace(t *testing.T) {
+	for _, interrupted := range []bool{false, true} {
+		testbed.RunVirtually(t, fmt.Sprint("interrupted ", interrupted), func(t *testing.T) {
+			var refuses atomic.Bool
+			refuses.Store(interrupted)
+			disks := map[codec.NodeID]storedAccount{1: newStoredAccount(), 2: newStoredAccount(), 3: newStoredAccount()}
+			c := testbed.Start(t, testbed.Options{Nodes: 3, Adjust: func(cfg *engine.Config) {
+				cfg.SnapshotDir, cfg.SnapshotFS = "snapshots", tightDisk{vfs.NewMem()}
+				cfg.Snapshot.Bytes, cfg.Keep.Bytes = 1<<20, 1<<20
+			}, Machine: func(id codec.NodeID) (engine.StateMachine, *testbed.Register) {
+				return brittle{disks[id], &refuses}, testbed.NewRegister()
+			}})
+			odd := c.Others(c.Leader().NodeID())[0]
+			disks[odd].balance.Add(1)
+			c.Propose("deposit")
+			withholds(c, odd)
+			c.Propose(strings.Repeat("x", 900<<10))
+			c.Propose(strings.Repeat("x", 900<<10))
+			time.Sleep(recorded)
+			if !interrupted {
+				if err := c.Nodes[odd].Ready(t.Context()); err != nil || disks[odd].balance.Load() != 300 {
+					t.Errorf("the node has the balance %d, and is not ready with %v", disks[odd].balance.Load(), err)
+				}
+				return
+			}
+			if err := c.Nodes[odd].Close(); !errors.As(err, new(*engine.StateMachineError)) {
+				t.Fatalf("the node ends with %v, want the failure of Restore", err)
+			}
+			refuses.Store(false)
+			c.Open(odd)
+			time.Sleep(recorded)
+			if err := c.Nodes[odd].Ready(t.Context()); err == nil && disks[odd].balance.Load() != 300 {
+				t.Errorf("the node serves the balance %d", disks[odd].balance.Load())
+			}
+		})
+	}
 }
 
 // The release has a new version, and also changes the old rule by mistake.
