@@ -105,6 +105,14 @@ func (s *run) isQuorum(healed core) bool {
 func (s *run) inForceOrFirst() []*codec.Membership {
 	all := s.inForce()
 	all[0] = cmp.Or(all[0], &s.shape.membership)
+	// Where restored disks have lost committed entries, another membership may take their place.
+	for _, n := range s.nodes {
+		if s.check.excused[PromiseEntry] > 0 && n.up && n.status.MemberAt.Index <= codec.Index(len(s.check.committed)) {
+			if at := n.status.MemberAt; at.Index > 0 && s.check.committed[at.Index-1].id != at {
+				all = append(all, n.core.Membership())
+			}
+		}
+	}
 	return all
 }
 

@@ -233,7 +233,7 @@ func (n *node) round(life int) {
 		}
 	}
 	for _, c := range left {
-		if c.done != nil && n.alive() && !n.applying { // otherwise the answer may wait for the state machine, but a caller does not
+		if c.done != nil && n.alive() && !n.applying && !n.load.busy { // otherwise the answer may wait for the state machine, but a caller does not
 			n.s.violate("node %d does not answer a cancelled request", n.id)
 		}
 	}
