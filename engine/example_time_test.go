@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"path/filepath"
@@ -18,6 +19,9 @@ type lock struct {
 
 func (l *lock) Apply(entries []engine.Entry, results []engine.Result) error {
 	for i, entry := range entries {
+		if entry.Time.IsZero() {
+			return errors.New("entries have no time, so the lock would never expire; set Config.EntryTime")
+		}
 		if client := string(entry.Data); client == l.holder || !entry.Time.Before(l.until) {
 			l.holder, l.until = client, entry.Time.Add(10*time.Second)
 		}

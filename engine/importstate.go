@@ -47,7 +47,8 @@ const importIndexMax Index = 1 << 61
 //   - the reader's error, or a [StateMachineError] if sm can't load the state. The directory is
 //     still empty.
 //   - an I/O error, or one of the snapshot's WriteTo. [Open] rejects the directory, as it does
-//     after a crash. Call ImportState again, which deletes the unfinished files.
+//     after a crash. Call ImportState again, which deletes the unfinished files. It takes the same
+//     reader again if [Raft.Restore] would.
 func ImportState(cfg Config, sm StateMachine, state io.Reader, at Index, address string) error {
 	s := GroupState{StateMachine: sm, State: state, At: at}
 	if _, exported := state.(*Exported); !exported {

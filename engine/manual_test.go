@@ -60,9 +60,5 @@ var _ = func(ctx context.Context, node *engine.Raft, pool *engine.SessionPool, d
 	if err != nil {
 		return err
 	}
-	if err := node.WaitApplied(ctx, result.LogID.Index); err != nil {
-		// With %w, FateOf would say "not done" of the wait, and a caller might write again.
-		return fmt.Errorf("written as %v, but not yet applied on this node: %v", result.LogID, err)
-	}
-	return nil
+	return node.WaitApplied(ctx, result.LogID.Index) // an error is an unknown outcome: don't write again
 }

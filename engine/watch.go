@@ -97,6 +97,8 @@ type Condition struct {
 	// Holds reports whether the condition is true of a node's metrics, which it must not change. It
 	// runs on the goroutine of the caller of Wait.
 	Holds func(Metrics) bool
+
+	ofWrite bool // it may wait for a write that has taken effect
 }
 
 // Wait returns as soon as the condition is true on this node, with the metrics that satisfied it.
@@ -105,7 +107,8 @@ type Condition struct {
 //
 // Errors: the context's error; one that wraps [ErrStopped] if the node has ended and the condition
 // is false for its last metrics. Both name the condition, and come with the newest metrics that
-// were checked. It returns an [ArgumentError] for a condition without a function.
+// were checked. With [AppliedAtLeast] or [CommittedAtLeast], they are wrapped in an [UnknownError], as
+// those of [Raft.WaitApplied] are. It returns an [ArgumentError] for a condition without a function.
 func (r *Raft) Wait(ctx context.Context, c Condition) (Metrics, error) {
 	var seen Metrics
 	if c.Holds == nil {
@@ -119,124 +122,126 @@ func (r *Raft) Wait(ctx context.Context, c Condition) (Metrics, error) {
 	if holds {
 		return seen, nil
 	}
-	return seen, fmt.Errorf("waiting for %s: %w", c.What, err)
+	if err = fmt.Errorf("waiting for %s: %w", c.What, err); c.ofWrite {
+		err = &UnknownError{Cause: err}
+	}
+	return seen, err
 }
 
 // When returns a condition that is defined by a function.
-func When(what string, holds func(Metrics) bool) Condition { return Condition{what, holds} }
+func When(what string, holds func(Metrics) bool) Condition {
+	return Condition{What: what, Holds: holds}
+}
 
 // All is true if all conditions are.
 func All(conditions ...Condition) Condition {
-	if slices.ContainsFunc(conditions, isIncomplete) {
-		return Condition{What: joined(conditions, " and ")}
-	}
-	return Condition{joined(conditions, " and "), func(m Metrics) bool {
+	return combined(conditions, " and ", func(m Metrics) bool {
 		return !slices.ContainsFunc(conditions, func(c Condition) bool { return !c.Holds(m) })
-	}}
+	})
 }
 
 // Any is true if one of the conditions is.
 func Any(conditions ...Condition) Condition {
-	if slices.ContainsFunc(conditions, isIncomplete) {
-		return Condition{What: joined(conditions, " or ")}
-	}
-	return Condition{joined(conditions, " or "), func(m Metrics) bool {
+	return combined(conditions, " or ", func(m Metrics) bool {
 		return slices.ContainsFunc(conditions, func(c Condition) bool { return c.Holds(m) })
-	}}
+	})
 }
 
-// isIncomplete reports whether a condition has no function. Conditions made from it have none,
-// either.
-func isIncomplete(c Condition) bool { return c.Holds == nil }
-
-func joined(conditions []Condition, word string) string {
+// combined returns a condition that is made from others. It has no function if one of them has none.
+func combined(conditions []Condition, word string, holds func(Metrics) bool) Condition {
+	all := Condition{Holds: holds}
 	var whats []string
 	for _, c := range conditions {
 		whats = append(whats, c.What)
+		all.ofWrite = all.ofWrite || c.ofWrite
+		if c.Holds == nil {
+			all.Holds = nil
+		}
 	}
-	return strings.Join(whats, word)
+	all.What = strings.Join(whats, word)
+	return all
 }
 
 // HasLeader is true on a node that knows a leader.
 func HasLeader() Condition {
-	return Condition{"a leader", func(m Metrics) bool { return m.Leader != 0 }}
+	return When("a leader", func(m Metrics) bool { return m.Leader != 0 })
 }
 
 // LeaderIs is true on a node whose known leader is the given node.
 func LeaderIs(id NodeID) Condition {
-	return Condition{fmt.Sprintf("node %d to lead", id), func(m Metrics) bool { return m.Leader == id }}
+	return When(fmt.Sprintf("node %d to lead", id), func(m Metrics) bool { return m.Leader == id })
 }
 
 // RoleIs is true on a node with this role.
 func RoleIs(role Role) Condition {
-	return Condition{fmt.Sprintf("the role %v", role), func(m Metrics) bool { return m.Role == role }}
+	return When(fmt.Sprintf("the role %v", role), func(m Metrics) bool { return m.Role == role })
 }
 
 // TermAtLeast is true on a node that has reached this term.
 func TermAtLeast(term Term) Condition {
-	return Condition{fmt.Sprintf("term %d", term), func(m Metrics) bool { return m.Term >= term }}
+	return When(fmt.Sprintf("term %d", term), func(m Metrics) bool { return m.Term >= term })
 }
 
 // Established is true on a leader whose first entry is committed: it knows every entry committed
 // before, and a write quorum has responded to it.
 func Established() Condition {
-	return Condition{"this node to lead with an entry of its own committed", func(m Metrics) bool { return m.Established }}
+	return When("this node to lead with an entry of its own committed", func(m Metrics) bool { return m.Established })
 }
 
 // QuorumWithin is true on a leader if a write quorum has acknowledged a message that it sent at
 // most this long ago.
 func QuorumWithin(age time.Duration) Condition {
-	return Condition{fmt.Sprintf("a response from a write quorum within %v", age), func(m Metrics) bool {
+	return When(fmt.Sprintf("a response from a write quorum within %v", age), func(m Metrics) bool {
 		return m.Established && m.QuorumAge <= age
-	}}
+	})
 }
 
 // LastAtLeast is true on a node whose log has reached this index, durably or not.
 func LastAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("the log to reach index %d", index), func(m Metrics) bool { return m.Last.Index >= index }}
+	return When(fmt.Sprintf("the log to reach index %d", index), func(m Metrics) bool { return m.Last.Index >= index })
 }
 
 // FlushedAtLeast is true on a node whose log is durable up to this index.
 func FlushedAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("index %d to be flushed", index), func(m Metrics) bool { return m.Flushed.Index >= index }}
+	return When(fmt.Sprintf("index %d to be flushed", index), func(m Metrics) bool { return m.Flushed.Index >= index })
 }
 
 // CommittedAtLeast is true on a node that knows all entries up to this index to be committed.
 func CommittedAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("index %d to be committed", index), func(m Metrics) bool { return m.Commit >= index }}
+	return Condition{What: fmt.Sprintf("index %d to be committed", index), Holds: func(m Metrics) bool { return m.Commit >= index }, ofWrite: true}
 }
 
 // AppliedAtLeast is true on a node that has applied all entries up to this index.
 func AppliedAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("index %d to be applied", index), func(m Metrics) bool { return m.Applied >= index }}
+	return Condition{What: fmt.Sprintf("index %d to be applied", index), Holds: func(m Metrics) bool { return m.Applied >= index }, ofWrite: true}
 }
 
 // SnapshotAtLeast is true on a node with a snapshot that includes all entries up to this index.
 func SnapshotAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("a snapshot up to index %d", index), func(m Metrics) bool { return m.Snapshot.Index >= index }}
+	return When(fmt.Sprintf("a snapshot up to index %d", index), func(m Metrics) bool { return m.Snapshot.Index >= index })
 }
 
 // PurgedAtLeast is true on a node that has removed all entries up to this index from its log.
 func PurgedAtLeast(index Index) Condition {
-	return Condition{fmt.Sprintf("index %d to be purged", index), func(m Metrics) bool { return m.Purged.Index >= index }}
+	return When(fmt.Sprintf("index %d to be purged", index), func(m Metrics) bool { return m.Purged.Index >= index })
 }
 
 // MembershipHas is true on a node whose membership has all of these nodes, as voters or learners.
 func MembershipHas(ids ...NodeID) Condition {
 	ids = slices.Clone(ids)
-	return Condition{fmt.Sprintf("nodes %v to be members", ids), func(m Metrics) bool {
+	return When(fmt.Sprintf("nodes %v to be members", ids), func(m Metrics) bool {
 		return !slices.ContainsFunc(ids, func(id codec.NodeID) bool {
 			_, member := m.Membership.Node(id)
 			return !member
 		})
-	}}
+	})
 }
 
 // VotersAre is true on a node that knows a committed membership with exactly these voters.
 func VotersAre(ids ...NodeID) Condition {
 	ids = slices.Clone(ids)
 	slices.Sort(ids)
-	return Condition{fmt.Sprintf("nodes %v to be the voters", ids), func(m Metrics) bool {
+	return When(fmt.Sprintf("nodes %v to be the voters", ids), func(m Metrics) bool {
 		var voters []codec.NodeID
 		for _, n := range m.Membership.Nodes {
 			if m.Membership.IsVoter(n.ID) {
@@ -244,5 +249,5 @@ func VotersAre(ids ...NodeID) Condition {
 			}
 		}
 		return m.Membership.Committed && slices.Equal(voters, ids)
-	}}
+	})
 }

@@ -23,6 +23,28 @@ func TestDefaultPoolOfAntsStaysOpen(t *testing.T) {
 	ants.Reboot()
 }
 
+func TestLastingTaskOfAntsDelaysNoStart(t *testing.T) {
+	pool, err := ants.NewPool(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	end := make(chan struct{})
+	if err := pool.Submit(func() { <-end }); err != nil {
+		t.Fatal(err)
+	}
+	pool.Release()
+	open := make(chan struct{})
+	awaitBriefly(func() {
+		pool.Reboot()
+		close(open)
+	})
+	close(end)
+	<-open
+	if err := pool.ReleaseTimeout(waitTimeout); err != nil {
+		t.Errorf("the pool is not open after its task has ended: %v", err)
+	}
+}
+
 // TestProgramKeepsDefaultLoggerOfGnet also starts transports at once, which must not restore each
 // other's logger. It is not parallel, since the logger is global.
 func TestProgramKeepsDefaultLoggerOfGnet(t *testing.T) {

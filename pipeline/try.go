@@ -38,9 +38,14 @@ func (a *Applier) Try(open func() (io.ReadCloser, error), run func(func()), keep
 			done(nil)
 			return nil
 		}
-		a.trying.Store(true)
+		ended := make(chan struct{})
+		a.trial.Store(&ended)
+		a.trials.Add(1)
 		refusal, failure := a.try(open, keep)
-		a.trying.Store(false)
+		if failure == nil {
+			a.trial.Store(nil)
+			close(ended)
+		}
 		done(errors.Join(refusal, failure))
 		return failure
 	}})
@@ -73,6 +78,16 @@ func (a *Applier) try(open func() (io.ReadCloser, error), keep func(SnapshotSour
 	return refusal, failure
 }
 
-// Trying reports whether the state machine is loading a state for [Applier.Try]. Nothing is applied
-// meanwhile.
-func (a *Applier) Trying() bool { return a.trying.Load() }
+// Trial returns nil, unless the state machine may hold a state that [Applier.Try] only tests. Nothing
+// is applied meanwhile. The channel is closed once its own state is back, which it never is if the
+// node stops instead.
+func (a *Applier) Trial() <-chan struct{} {
+	if ended := a.trial.Load(); ended != nil {
+		return *ended
+	}
+	return nil
+}
+
+// Trials returns how many trials have begun. It rises after [Applier.Trial] has changed, and before the
+// state does.
+func (a *Applier) Trials() uint64 { return a.trials.Load() }

@@ -30,7 +30,8 @@ type StateMachine interface {
 	//   - Apply runs on a goroutine of the node, one call at a time. The program reads its state on
 	//     other goroutines, so the state needs a lock.
 	//   - Apply must not call its node. Writes, reads and Close wait for Apply, and so would wait
-	//     forever. Hand such work to another goroutine, and don't wait for it.
+	//     forever; the node then logs an error, and Alive fails. Hand such work to another goroutine,
+	//     and don't wait for it.
 	//   - The entries' data is a copy, which Apply may change. Data that it keeps holds on to the
 	//     memory of the whole batch, so copy what stays in the state. The node reuses both slices,
 	//     and copies the results' data when Apply returns.
@@ -57,10 +58,14 @@ type Result struct {
 // Snapshot and Restore are called on the same goroutine as Apply, never at the same time. A panic
 // in either stops the node.
 //
+// At each start, the node takes a snapshot of the empty state and restores it, and stops if that fails.
+// It keeps the state of its first start, and restores that until it has a snapshot. So a state machine
+// may be opened again with the state that it had.
+//
 // A wrong signature would silently disable this or another optional interface, so Open warns
 // about a method that nearly matches. It returns a [ConfigError] that lists the signatures if the
 // state would be wrong: if the type is meant to be [OnDisk] or a [Ticker], or wraps one and hides
-// its methods.
+// its methods. If a field only refers to another state machine, tag it `millrace:"-"`.
 //
 // A follower that applies more slowly than the cluster writes gets a snapshot instead of its
 // backlog, but only if its log needs the space. This happens when the log exceeds

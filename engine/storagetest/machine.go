@@ -127,6 +127,9 @@ func (c MachineConfig) runMachine(t testing.TB, needs machineNeed, one machineCa
 	case needs&needPower != 0 && l.place.Crash == nil:
 		why = "MachinePlace.Crash is nil"
 	default:
+		if snapshots && needs != 0 {
+			l.probeWriter()
+		}
 		one.run(s)
 	}
 	for _, l := range s.instances {
@@ -146,6 +149,8 @@ type machineRun struct {
 	idUse     *idUse // nil until [machineRun.useOfIDs] is called
 	caller    caller
 	blocked   *string // see [MachineConfig.runMachine]
+
+	resetsBuffer bool // see [instance.probeWriter]
 }
 
 // idOf returns the log id of command i. There are gaps, as between the entries of a real log, and

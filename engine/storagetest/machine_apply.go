@@ -106,7 +106,7 @@ func (s *machineRun) startWriting(source contract.SnapshotSource) (written func(
 	const methods = "WriteTo or Close of a snapshot"
 	write := func() (err error) {
 		close(begun)
-		n, err = source.WriteTo(&state)
+		n, err = source.WriteTo(s.writer(&state))
 		return errors.Join(err, source.Close())
 	}
 	// Goroutine: writes the captured state while more entries are applied; awaited by the case.

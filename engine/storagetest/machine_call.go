@@ -1,12 +1,14 @@
 package storagetest
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -94,7 +96,25 @@ func ask[T any](s *machineRun, method string, fn func() (T, error)) (T, error) {
 
 func (s *machineRun) writeTo(source contract.SnapshotSource, w io.Writer) (int64, error) {
 	s.Helper()
-	return ask(s, "WriteTo", func() (int64, error) { return source.WriteTo(w) })
+	return ask(s, "WriteTo", func() (int64, error) { return source.WriteTo(s.writer(w)) })
+}
+
+// writer returns what a source writes to in order to reach w.
+func (s *machineRun) writer(w io.Writer) io.Writer {
+	if s.resetsBuffer {
+		return snapshots.Private{Writer: w}
+	}
+	return w
+}
+
+// probeWriter finds out which kind of writer the state machine needs, as a node does at its start. The
+// cases report any other error.
+func (l *instance) probeWriter() {
+	l.s.Helper()
+	source := l.capture()
+	_, err := l.s.writeTo(source, io.Discard)
+	l.s.resetsBuffer = errors.Is(err, snapshots.ErrBufferReset)
+	_ = l.s.closeSource(source)
 }
 
 func (s *machineRun) closeSource(source contract.SnapshotSource) error {

@@ -40,6 +40,7 @@ var (
 	claim        = whole(ClaimPrefix + `[0-9a-f]{32}`)
 	groupFolder  = whole(group)
 	snapshotFile = whole(snapshot + `(\.\d+\.broken)?|` + transfer)
+	initialFile  = whole(group + `\.initial(\.TEMP)?`)
 	snapshotTemp = whole(`(` + number + `|own|restore)\.TEMP`)
 )
 
@@ -82,3 +83,9 @@ func IsClaim(name string) bool { return claim.MatchString(name) }
 // PastSuffix follows the name of a group's folder in the name of the file, beside that folder, that
 // holds the log digests of its snapshots.
 const PastSuffix = ".past"
+
+// InitialSuffix is the same for the file with the state of the group's first start.
+const InitialSuffix = ".initial"
+
+// IsInitial reports whether a file has such a name, or is an unfinished one.
+func IsInitial(name string) bool { return initialFile.MatchString(name) }

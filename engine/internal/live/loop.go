@@ -34,6 +34,8 @@ type Loop struct {
 	out       *host.Outbox // of the worker whose turn it is; nil for none
 	quiet     int          // rounds without work in a row
 	Runner    *node.Runner // nil on a host
+	selfCalls selfCalls
+	endRun    func() // see [nearmiss.Runs]
 
 	time *clock.Clock
 	now  consensus.Instant // time of the newest round
@@ -76,6 +78,9 @@ func (l *Loop) Round(out *host.Outbox) {
 	}
 	if l.srv.HasPool.Load() {
 		l.srv.LateAfter.Store(int64(l.Member.WritesLateAfter()))
+	}
+	if l.now >= l.selfCalls.lookAt {
+		l.watchSelfCalls()
 	}
 	l.carryOut()
 	// Only the first read in the gate wakes the loop. If this round held the reads back and the

@@ -30,9 +30,13 @@ func (l *Loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 			return running
 		},
 		Wake: l.box.Call, Now: time.Now, Tell: l.report,
-		Logger: l.Logs.Snapshots,
+		Logger: l.Logs.Snapshots, HeadStart: snapshotHeadStart,
 	}
 }
+
+// snapshotHeadStart outlasts the delays of a busy machine. Writes pause that long for each snapshot
+// whose source prepares the whole state before it writes.
+const snapshotHeadStart = 20 * time.Millisecond
 
 // snapshotYieldInterval is how long the writer of a snapshot runs before it lets other
 // goroutines run. Without a rate limit it would keep its processor for Go's whole time slice,

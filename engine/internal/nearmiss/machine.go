@@ -186,8 +186,14 @@ func hiddenBy(sm contract.StateMachine, f feature) nearMiss {
 	}
 	machines := part{is: reflect.TypeFor[contract.StateMachine](), also: f.declaredBy}
 	wrapped := machines.wrappedBy(reflect.ValueOf(sm), wrapDepthMax)
+	if slices.ContainsFunc(wrapped, f.declaredBy) {
+		// This is costly with many open groups, so it comes only before a complaint.
+		machines.skips = onlyRefers
+		wrapped = machines.wrappedBy(reflect.ValueOf(sm), wrapDepthMax)
+	}
 	if i := slices.IndexFunc(wrapped, f.declaredBy); i >= 0 {
-		miss.problems = []string{fmt.Sprintf("it hides %s of the %v that it wraps", strings.Join(f.methods, " and "), wrapped[i])}
+		miss.problems = []string{fmt.Sprintf("it hides %s of the %v that it wraps; if it only refers to that, tag the field %s",
+			strings.Join(f.methods, " and "), wrapped[i], notWrapped)}
 	}
 	return miss
 }

@@ -132,8 +132,32 @@ func (ticksWrongly) Tick(codec.Entry)           {}
 func (ported) Applied() (uint64, error)         { return 0, nil }
 func (ported) Sync() error                      { return nil }
 
+// State machines with a field for another one.
+type (
+	refers struct {
+		applies
+		other ticks
+	}
+	mayForward struct{ other contract.StateMachine }
+	tagged     struct {
+		other contract.StateMachine `millrace:"-"`
+	}
+	numbered struct {
+		ticks
+		number int
+	}
+)
+
+func (m mayForward) Apply(entries []codec.Entry, results []contract.Result) error {
+	return m.other.Apply(entries, results)
+}
+func (*tagged) Apply([]codec.Entry, []contract.Result) error { return nil }
+
 func TestNearMisses(t *testing.T) {
 	t.Parallel()
+	runs, ran := &numbered{number: 1}, &numbered{number: 2}
+	defer Runs(runs)()
+	Runs(ran)()
 	for _, c := range []struct {
 		sm              contract.StateMachine
 		entryTime       time.Duration
@@ -159,6 +183,10 @@ func TestNearMisses(t *testing.T) {
 		{sm: ticksWrongly{}, entryTime: time.Second, refusal: "Tick does not have the signature"},
 		{sm: hidesTicks{ticks{}}, entryTime: time.Second, refusal: "it hides Tick(engine.Entry) error"},
 		{sm: hidesTicks{ticks{}}},
+		{sm: refers{other: ticks{}}, entryTime: time.Second},
+		{sm: &tagged{ticks{}}, entryTime: time.Second},
+		{sm: mayForward{runs}, entryTime: time.Second},
+		{sm: &mayForward{ran}, entryTime: time.Second, refusal: `tag the field millrace:"-"`},
 		{sm: inBackground{}},
 		{sm: startsOwnSync{}},
 		{sm: embedsOnDisk{onDiskMachine{}}},

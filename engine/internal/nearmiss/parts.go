@@ -22,7 +22,9 @@ type part struct {
 	// types don't implement themselves.
 	adapted []reflect.Type
 	// also, if not nil, selects further types that count as wrapped.
-	also     func(reflect.Type) bool
+	also func(reflect.Type) bool
+	// skips, if not nil, selects fields that don't count, whatever they hold.
+	skips    func(in reflect.Type, field reflect.StructField, value reflect.Value) bool
 	features []feature
 }
 
@@ -156,9 +158,10 @@ func (p part) wrappedBy(v reflect.Value, depth int) (wrapped []reflect.Type) {
 	if v.Kind() != reflect.Struct || depth == 0 {
 		return nil
 	}
-	for _, field := range v.Fields() {
+	for declared, field := range v.Fields() {
 		t := field.Type()
 		switch {
+		case p.skips != nil && p.skips(v.Type(), declared, field):
 		case slices.Contains(p.adapted, t):
 			wrapped = append(wrapped, t)
 		case t.Implements(p.is) || (p.also != nil && p.also(t)):

@@ -41,6 +41,22 @@ type State struct {
 // Each state passes through its state machine. That checks it, and gives the snapshot of an
 // [contract.OnDisk] its log ID.
 func (t *Target) Begin(fsys vfs.FS, member codec.Node, states []State) error {
+	// After an error the program repeats the call with all readers, so each [ReadState] encloses the rest.
+	var read func(guarded, rest []State) error
+	read = func(guarded, rest []State) error {
+		if len(rest) == 0 {
+			return t.begin(fsys, member, guarded)
+		}
+		s := rest[0]
+		return ReadState("ImportState", Destination{t.Snapshots.Cluster, s.Group}, s.Reader, func(r io.Reader) error {
+			s.Reader = r
+			return read(append(guarded, s), rest[1:])
+		})
+	}
+	return read(nil, states)
+}
+
+func (t *Target) begin(fsys vfs.FS, member codec.Node, states []State) error {
 	if err := t.ClearUnfinished(fsys); err != nil {
 		return err
 	}
@@ -112,7 +128,16 @@ func (t *Target) mustBeEmpty(fsys vfs.FS) error {
 	return MustBeEmpty(t.Snapshots.FS, t.Snapshots.Dir)
 }
 
-func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) (err error) {
+func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) error {
+	var states snapshots.StateWriter
+	err := t.writeState(&states, s, base)
+	if errors.Is(err, snapshots.ErrBufferReset) {
+		err = t.writeState(&states, s, base)
+	}
+	return err
+}
+
+func (t *Target) writeState(states *snapshots.StateWriter, s *State, base codec.LogBase) (err error) {
 	source, err := pipeline.AskSnapshot(s.Machine, s.At)
 	if err != nil {
 		return err
@@ -126,7 +151,7 @@ func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) (err error) {
 		Base: base, Sessions: snapshots.ClockAt(base.ID, s.Clock), Past: peers.RandomDigest(rand.Uint64()),
 	})
 	if err == nil {
-		err = snapshots.WriteState(source, base.ID.Index, w)
+		err = states.Write(source, base.ID.Index, w)
 		if err == nil {
 			_, err = w.Commit()
 		}

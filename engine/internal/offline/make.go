@@ -150,12 +150,12 @@ const (
 	SnapshotFolder = "snapshot"
 )
 
-// MustBeEmpty returns an error for a directory with files, other than its lock, the claim of a log
-// and desktop files. A missing directory counts as empty.
+// MustBeEmpty returns an error for a directory with files, other than its lock, the claim of a log,
+// initial states and desktop files. A missing directory counts as empty.
 func MustBeEmpty(fsys vfs.FS, dir string) error {
 	names, err := fsys.ReadDir(dir)
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return name == LockFile || datadir.IsClaim(name) || datadir.IsDesktopFile(name)
+		return name == LockFile || datadir.IsClaim(name) || datadir.IsInitial(name) || datadir.IsDesktopFile(name)
 	})
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

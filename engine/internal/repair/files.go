@@ -133,19 +133,6 @@ func beginsWith(fsys vfs.FS, name, magic string) bool {
 	return string(b[:n]) == magic
 }
 
-// writeFile makes the content of a file durable, but not its name.
-func writeFile(fsys vfs.FS, name string, b []byte) error {
-	f, err := fsys.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, filePerm)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(b, 0)
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
-}
-
 // keptError says that the system has refused to delete a file or folder. Unlike a failed sync, that
 // leaves no doubt about what is on the disk.
 type keptError struct{ error }

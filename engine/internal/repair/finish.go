@@ -148,7 +148,7 @@ func (n Node) saveIdentity(m *marker, folder string) {
 		return
 	}
 	name := filepath.Join(folder, datadir.Identity)
-	err := writeFile(n.FS, name, m.Identity)
+	err := vfs.WriteFile(n.FS, name, m.Identity)
 	if err != nil {
 		_ = remove(n.FS, name) // it may be torn
 	}

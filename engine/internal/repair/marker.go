@@ -47,14 +47,8 @@ func (n Node) writeMarker(m *marker) error {
 	}
 	b := append([]byte(datadir.RepairHeader), fields...)
 	b = binary.LittleEndian.AppendUint32(b, codec.Checksum(b))
-	// Sync the content before the rename, so that a crash leaves either the old identity or the
-	// whole marker. A torn marker would lose the old identity, and could not be carried out.
-	temp := n.markerName() + tempSuffix
-	err = writeFile(n.FS, temp, b)
-	if err != nil {
-		return err
-	}
-	return n.FS.Rename(temp, n.markerName())
+	// A torn marker would lose the old identity, and could not be carried out.
+	return vfs.ReplaceFile(n.FS, n.markerName(), b)
 }
 
 // Begun reports whether a repair was decided and is not finished.

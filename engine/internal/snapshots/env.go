@@ -31,6 +31,9 @@ type Env struct {
 	// Tell receives each notice. Logger must not be nil.
 	Tell   func(event.Notice)
 	Logger *slog.Logger
+	// HeadStart is how long the applier waits for the job that writes a captured state to begin. It
+	// is 0 if jobs can't run meanwhile.
+	HeadStart time.Duration
 	// Meters have timers of their own, so a simulation leaves them zero.
 	Meters Meters
 }

@@ -34,7 +34,7 @@ func (g *Group) CaptureLast() (save func()) {
 func (t *creating) writeLast(run *attempt, last *pipeline.CapturedShare) error {
 	blocked, err := t.g.collector.blocks(last.Base.ID.Leader)
 	if !blocked && err == nil {
-		_, err = t.write(run, last)
+		_, err = t.writeStateless(run, last)
 	}
 	return err
 }

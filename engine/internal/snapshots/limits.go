@@ -29,6 +29,7 @@ type Limits struct {
 	readRate, freeRate            *rate.Limiter
 	awaitedRate                   *rate.Limiter  // for writing at the rate of sending
 	pace                          *shipment.Pace // for the default rates
+	initialWrites                 chan struct{}  // has an element for each initial state that is being saved
 	// outgrown counts the groups whose log outgrows a snapshot. While there is one, writing has no
 	// rate limit.
 	outgrown atomic.Int32
@@ -48,6 +49,8 @@ func NewLimits(c *Config) *Limits {
 		readRate:    shipment.NewLimit(c.ReadRate, c.ChunkBytes),
 		freeRate:    rate.NewLimiter(rate.Inf, c.FreeStepBytes),
 		pace:        shipment.NewPace(c.ChunkBytes),
+
+		initialWrites: make(chan struct{}, initialWritesMax),
 	}
 	if c.WriteRate >= 0 {
 		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateLimited), c.FreeStepBytes)))

@@ -7,19 +7,29 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/internal/datadir"
+	"github.com/millrace/millrace/wal/vfs"
 )
 
-// Remove durably deletes the snapshots of a group that was removed from the log, and their log
-// digests. Foreign files stay, and with them the group's folder. No [Group] may have the snapshots
+// Remove durably deletes the snapshots of a group that was removed from the log, their log digests,
+// and its initial state. Foreign files stay, and with them the group's folder. No [Group] may have the snapshots
 // open. The error wraps [ErrKept] if a file could not be deleted.
 func (c *Config) Remove() error {
 	dir := c.dir()
 	if dir == "" {
 		return nil
 	}
-	err := c.FS.Remove(dir + datadir.PastSuffix)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrKept, err)
+	removed := false
+	for _, suffix := range []string{datadir.PastSuffix, datadir.InitialSuffix, datadir.InitialSuffix + vfs.TempSuffix} {
+		err := c.FS.Remove(dir + suffix)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%w: %w", ErrKept, err)
+		}
+		removed = removed || err == nil
+	}
+	if removed {
+		if err := c.FS.SyncDir(c.Dir); err != nil {
+			return err
+		}
 	}
 	names, err := c.FS.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

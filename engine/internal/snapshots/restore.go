@@ -99,7 +99,7 @@ func (g *Group) keepOwn(source contract.SnapshotSource) (own func() (io.ReadClos
 	at := g.applier.Applied()
 	var written atomic.Int64
 	out := &endingWriter{ctx: g.ending, w: io.NewOffsetWriter(f, 0), written: &written}
-	err = WriteState(source, at, out)
+	err = g.states.Write(source, at, out)
 	// The source may have ignored a failed write, so the writer's own error comes first.
 	err = cmp.Or(out.err, err)
 	err = errors.Join(err, pipeline.Guard("Close", at, at, source.Close))

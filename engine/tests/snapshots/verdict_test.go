@@ -65,7 +65,7 @@ func TestEveryCallWithholdsTheState(t *testing.T) {
 			"Snapshot":           testbed.Err(n.Trigger().Snapshot(ctx)),
 			"Restore":            testbed.Err(n.Restore(ctx, bytes.NewBufferString("5"))),
 		} {
-			if !errors.As(err, new(*engine.DivergedError)) || engine.FateOf(err) != engine.FateNotDone {
+			if !errors.As(err, new(*engine.DivergedError)) || (engine.FateOf(err) == engine.FateNotDone) == (name == "WaitApplied") {
 				t.Errorf("%s returns %v", name, err)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,18 +104,7 @@ func (j *Joiner) save() error {
 	if !news {
 		return nil
 	}
-	temp := j.cfg.File + ".TEMP"
-	f, err := j.fs.OpenFile(temp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err == nil {
-		_, err = f.WriteAt(saved.AppendFile(nil), 0)
-		if err == nil {
-			err = f.Sync()
-		}
-		err = errors.Join(err, f.Close())
-	}
-	if err == nil {
-		err = j.fs.Rename(temp, j.cfg.File)
-	}
+	err := vfs.ReplaceFile(j.fs, j.cfg.File, saved.AppendFile(nil))
 	if err == nil {
 		err = j.fs.SyncDir(filepath.Dir(j.cfg.File))
 	}
