@@ -28,7 +28,7 @@ func TestDecoderHasTheLibrarysBuckets(t *testing.T) {
 			if err != nil || !slices.Equal(got.buckets, want) || got.total != dense.TotalCount() {
 				t.Fatalf("%d digits from %d: %v, %v, want %v", digits, lowest, got, err, want)
 			}
-			i := newInterval(&got, 0, 1)
+			i := newInterval(&got, 1, 0, 1)
 			if int64(i.p50) != ValueAt(dense, 50) || int64(i.p99) != ValueAt(dense, 99) || int64(i.max) != dense.Max() || math.Abs(i.mean/dense.Mean()-1) > 1e-12 {
 				t.Errorf("%d digits from %d: %+v, want %+v in thousands", digits, lowest, i, NewLatency(dense))
 			}

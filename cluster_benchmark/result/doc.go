@@ -66,6 +66,7 @@
 // files for other tools; build.go and machine.go. bottleneck.go says where writes wait, from the
 // figures of load.go and threads_linux.go. sustained.go finds the highest rate that met a latency
 // goal. imported.go reads histogram files, by imported_table.go and imported_log.go;
-// imported_runs.go aligns joined logs, and imported_rate.go finds the rates. decoder.go decodes the
-// histograms of any file, and limits.go bounds what a file may cost to read.
+// imported_times.go interprets a log's times, imported_runs.go aligns joined logs, and
+// imported_rate.go finds the rates. decoder.go decodes the histograms of any file, and
+// imported_encodings.go the forms that only logs have. limits.go bounds what a file may cost to read.
 package result

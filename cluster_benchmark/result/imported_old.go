@@ -3,9 +3,7 @@ package result
 import (
 	"bytes"
 	"compress/zlib"
-	"encoding/base64"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 )
@@ -37,32 +35,28 @@ type headerV0 struct {
 	Lowest, Highest, Total int64
 }
 
-// toV2 converts a histogram of a log from the encoding V0 or V1.
-func toV2(text string, budget *unpackBudget) (string, error) {
-	wrapped, err := base64.StdEncoding.DecodeString(text)
-	if err != nil || len(wrapped) < 8 {
-		return "", errNoBase64
-	}
-	unpacked, err := zlib.NewReader(bytes.NewReader(wrapped[8:]))
+// toV2 converts a compressed histogram in the encoding V0 or V1 to V2 without compression.
+func toV2(data []byte, budget *unpackBudget) (io.Reader, error) {
+	unpacked, err := zlib.NewReader(bytes.NewReader(data[wrappingBytes:]))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	old, err := io.ReadAll(io.LimitReader(unpacked, oldBytesMax+1))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	// Most words of these encodings are zeros, which cost little more than their unpacking.
 	const setUpBytes, zerosPerByte = 512, 32
 	if err := budget.spend(setUpBytes + len(old)/zerosPerByte); err != nil {
-		return "", err
+		return nil, err
 	}
 	header, words, err := readOldHeader(old)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	size := int(header.Cookie&cookieWordBits) >> 4
 	if (size != 2 && size != 4 && size != 8) || len(words)%size != 0 || len(old) > oldBytesMax {
-		return "", fmt.Errorf("%d bytes of counts with %d each", len(words), size)
+		return nil, fmt.Errorf("%d bytes of counts with %d each", len(words), size)
 	}
 	var counts []byte
 	var zeros int64 // V2 has a run of empty buckets as its negative length
@@ -72,7 +66,7 @@ func toV2(text string, budget *unpackBudget) (string, error) {
 			count = count<<8 | int64(b)
 		}
 		if count < 0 || count >= 1<<55 { // above that, the varints of V2 differ from those of Go
-			return "", fmt.Errorf("a count of %d", count)
+			return nil, fmt.Errorf("a count of %d", count)
 		}
 		if count == 0 {
 			zeros++
@@ -84,7 +78,8 @@ func toV2(text string, budget *unpackBudget) (string, error) {
 		counts, zeros = binary.AppendVarint(counts, count), 0
 	}
 	header.Cookie, header.PayloadBytes = cookieV2, int32(len(counts))
-	return wrapV2(header, counts)
+	plain, err := binary.Append(nil, binary.BigEndian, header)
+	return bytes.NewReader(append(plain, counts...)), err
 }
 
 // readOldHeader returns the header of either encoding as one of V1, and the counts.
@@ -103,17 +98,4 @@ func readOldHeader(old []byte) (h headerV1, words []byte, err error) {
 		err = fmt.Errorf("the encoding %#x, want V0, V1 or V2", v0.Cookie)
 	}
 	return h, old[n:], err
-}
-
-func wrapV2(header headerV1, counts []byte) (string, error) {
-	var packed bytes.Buffer
-	w := zlib.NewWriter(&packed)
-	err := binary.Write(w, binary.BigEndian, header)
-	_, writing := w.Write(counts)
-	if err := errors.Join(err, writing, w.Close()); err != nil {
-		return "", err
-	}
-	wrapped := binary.BigEndian.AppendUint32(nil, cookieCompressedV2)
-	wrapped = binary.BigEndian.AppendUint32(wrapped, uint32(packed.Len()))
-	return base64.StdEncoding.EncodeToString(append(wrapped, packed.Bytes()...)), nil
 }

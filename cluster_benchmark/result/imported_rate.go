@@ -63,7 +63,7 @@ func (h *Histogram) setLogRate(suite suiteRates) {
 	if h.program == suiteName {
 		// The suite's last interval lies after the measured time, and would lower the rate.
 		h.perS = suite.perSecond(n)
-	} else {
+	} else if h.timed {
 		h.perS = ratio(float64(n), runningSeconds(h.intervals))
 	}
 }

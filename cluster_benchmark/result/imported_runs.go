@@ -15,7 +15,8 @@ type logRun struct {
 	// base and start are the BaseTime and StartTime that it states, in seconds since the epoch, or 0.
 	base, start float64
 	begun       bool     // it has an interval
-	first       float64  // the start of that interval, as written
+	timed       bool     // it has an interval with times
+	first       float64  // the start of the first such interval, as written
 	other       []string // its lines that are not intervals
 	shift       float64  // converts its times to the clock of the whole log
 }
@@ -29,6 +30,14 @@ var timeComment = regexp.MustCompile(`#\[(Base|Start)Time: (\d{1,12}(?:[.,]\d+)?
 const versionComment = "#[Histogram log format version"
 
 func (runs logRuns) last() *logRun { return &runs[len(runs)-1] }
+
+// addInterval notes an interval of the run.
+func (r *logRun) addInterval(i *interval) {
+	r.begun = true
+	if !r.timed && !i.untimed {
+		r.timed, r.first = true, i.from
+	}
+}
 
 // addOther adds a line that is no interval. A header below an interval begins the next run.
 func (runs *logRuns) addOther(at int, line string) {
@@ -68,7 +77,7 @@ func (r *logRun) origin() (seconds float64, known bool) {
 func (runs logRuns) align(all []*Histogram) {
 	var reference *float64
 	for i := range runs {
-		if origin, known := runs[i].origin(); known && runs[i].begun {
+		if origin, known := runs[i].origin(); known && runs[i].timed {
 			reference = cmp.Or(reference, &origin)
 			runs[i].shift = origin - *reference
 		}

@@ -2,7 +2,10 @@ package result
 
 import (
 	"bytes"
+	"compress/zlib"
+	"encoding/base64"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,6 +17,19 @@ import (
 
 	"github.com/millrace/millrace/internal/testenv"
 )
+
+func wrapV2(header headerV1, counts []byte) (string, error) {
+	var packed bytes.Buffer
+	w := zlib.NewWriter(&packed)
+	err := binary.Write(w, binary.BigEndian, header)
+	_, writing := w.Write(counts)
+	if err := errors.Join(err, writing, w.Close()); err != nil {
+		return "", err
+	}
+	wrapped := binary.BigEndian.AppendUint32(nil, cookieCompressedV2)
+	wrapped = binary.BigEndian.AppendUint32(wrapped, uint32(packed.Len()))
+	return base64.StdEncoding.EncodeToString(append(wrapped, packed.Bytes()...)), nil
+}
 
 // wideHistogram returns a histogram whose header states a size of its counts.
 func wideHistogram(t *testing.T, digits, statedBytes int32, counts []byte) string {
