@@ -3,7 +3,6 @@ package result
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,20 +16,20 @@ import (
 var (
 	// faultComment captures the start, on the clock of the log's intervals, the length and the
 	// name.
-	faultComment = regexp.MustCompile(`^[\s"]*#\s*fault: at (\d{1,12}(?:\.\d+)?) s for (\d{1,12}(?:\.\d+)?) s: (\S.{0,99})`)
+	faultComment = newLinePattern(`^[\s"]*#\s*fault: at (\d{1,12}(?:\.\d+)?) s for (\d{1,12}(?:\.\d+)?) s: (\S.{0,99})`, "fault: at ")
 	// batchComment says that the file repeats the latency of each request, once for each of its
 	// items.
-	batchComment = regexp.MustCompile(`#\s*values per request: ` + statedNumber)
-	suiteBatch   = regexp.MustCompile(`# batch: ` + statedNumber)
+	batchComment = newLinePattern(`#\s*values per request: `+statedNumber, "values per request: ")
+	suiteBatch   = newLinePattern(`# batch: `+statedNumber, "# batch: ")
 )
 
 // commentForms has the start by which a comment is recognized, its whole form, and an example.
 var commentForms = []struct {
-	start, whole *regexp.Regexp
+	start, whole *linePattern
 	example      string
 }{
-	{regexp.MustCompile(`(?i)#\s*fault(\s*:|\s+at\b)`), faultComment, "# fault: at 10 s for 5 s: NAME"},
-	{regexp.MustCompile(`(?i)#\s*values per request\s*:`), batchComment, "# values per request: 64"},
+	{newLinePattern(`(?i)#\s*fault(\s*:|\s+at\b)`, "fault"), faultComment, "# fault: at 10 s for 5 s: NAME"},
+	{newLinePattern(`(?i)#\s*values per request\s*:`, "values per request"), batchComment, "# values per request: 64"},
 }
 
 // ignoredMax bounds the ignored comments that get a warning each.
@@ -71,7 +70,7 @@ func readComments(lines []string, runs logRuns) (faults []Event, unread ignoredC
 			continue
 		}
 		for _, form := range commentForms {
-			if form.start.MatchString(line) && !form.whole.MatchString(line) {
+			if form.start.matches(line) && !form.whole.matches(line) {
 				unread.add(func() string {
 					return fmt.Sprintf("line %d is %s, want a line such as %q", at+1, brief.Quote(strings.TrimSpace(line)), form.example)
 				})
@@ -81,13 +80,9 @@ func readComments(lines []string, runs logRuns) (faults []Event, unread ignoredC
 	return faults, unread, nil
 }
 
-func isFault(line string) bool {
-	return strings.Contains(line, "fault: at ") && faultComment.MatchString(line)
-}
-
 // parseFault returns the fault that a line states.
 func parseFault(line string) (fault Event, ok bool) {
-	m := faultComment.FindStringSubmatch(line)
+	m := faultComment.find(line)
 	if m == nil {
 		return Event{}, false
 	}
@@ -124,7 +119,7 @@ func (h *Histogram) placeFaults(r *Result) {
 type batches struct{ general, suite float64 }
 
 func readBatches(lines []string) batches {
-	most := func(pattern *regexp.Regexp) float64 { return slices.Max(append(statedNumbers(lines, pattern), 0)) }
+	most := func(pattern *linePattern) float64 { return slices.Max(append(statedNumbers(lines, pattern), 0)) }
 	return batches{most(batchComment), most(suiteBatch)}
 }
 

@@ -62,27 +62,27 @@ func parseCount(text string) uint64 {
 }
 
 var (
-	wrk2Start    = regexp.MustCompile(`Running \S+ test @`)
-	wrk2Requests = regexp.MustCompile(statedCount + ` requests in \d`)
-	wrk2Statuses = regexp.MustCompile(`Non-2xx or 3xx responses:\s*` + statedCount)
-	wrk2Sockets  = regexp.MustCompile(`Socket errors:((?:,?\s*[A-Za-z]+ \d+)+)`)
+	wrk2Start    = newLinePattern(`Running \S+ test @`, " test @")
+	wrk2Requests = newLinePattern(statedCount+` requests in \d`, " requests in ")
+	wrk2Statuses = newLinePattern(`Non-2xx or 3xx responses:\s*`+statedCount, "Non-2xx")
+	wrk2Sockets  = newLinePattern(`Socket errors:((?:,?\s*[A-Za-z]+ \d+)+)`, "Socket errors:")
 	// namedCount is an item of a list, such as "timeout 8" or "WRITE: 1,200".
 	namedCount = regexp.MustCompile(`([A-Za-z][\w.-]*)[: ]\s*` + statedCount)
 
 	// ycsbHeading captures the operation of a log and, if it has only failed ones, their status.
-	ycsbHeading = regexp.MustCompile(`#\[Logging for: (?:Intended-)?(.*?)` +
-		`(?:-(FAILED|ERROR|NOT_FOUND|NOT_IMPLEMENTED|UNEXPECTED_STATE|BAD_REQUEST|FORBIDDEN|SERVICE_UNAVAILABLE))?\]`)
-	ycsbReturn = regexp.MustCompile(`\[([\w-]+)\], Return=([A-Z_]{1,30}), ` + statedCount)
+	ycsbHeading = newLinePattern(`#\[Logging for: (?:Intended-)?(.*?)`+
+		`(?:-(FAILED|ERROR|NOT_FOUND|NOT_IMPLEMENTED|UNEXPECTED_STATE|BAD_REQUEST|FORBIDDEN|SERVICE_UNAVAILABLE))?\]`, ycsbComment)
+	ycsbReturn = newLinePattern(`\[([\w-]+)\], Return=([A-Z_]{1,30}), `+statedCount, "], Return=")
 
 	// errorTotal is the summary of any other program. cassandra-stress adds a list by operation.
-	errorTotal = regexp.MustCompile(`(?i)(?:^[\s#]*|\btotal )(?:errors|failures|failed(?: requests| operations)?)\s*[:=]\s*` +
-		statedCount + `\s*(?:\[(.*)\]|\(.*\))?\s*$`)
+	errorTotal = newLinePattern(`(?i)(?:^[\s#]*|\btotal )(?:errors|failures|failed(?: requests| operations)?)\s*[:=]\s*`+
+		statedCount+`\s*(?:\[(.*)\]|\(.*\))?\s*$`, "errors", "failures", "failed")
 )
 
 // findTableFailures gives each table of a file the failures of its own run.
 func findTableFailures(all []*Histogram, lines []string) {
 	// A program prints its summary either above each table or below it.
-	summaryFirst := slices.ContainsFunc(lines[:all[0].line], errorTotal.MatchString)
+	summaryFirst := slices.ContainsFunc(lines[:all[0].line], errorTotal.matches)
 	from := 0
 	for i, h := range all {
 		to := endOfRun(all[i:], len(lines))
@@ -115,17 +115,17 @@ func endOfRun(tables []*Histogram, end int) int {
 // readWrk2 reads the first summary below a table. Later ones are of runs that printed no table.
 func (f *failures) readWrk2(below []string) {
 	for _, line := range below {
-		requests := wrk2Requests.FindStringSubmatch(line)
-		if wrk2Start.MatchString(line) || (requests != nil && f.answers > 0) {
+		requests := wrk2Requests.find(line)
+		if wrk2Start.matches(line) || (requests != nil && f.answers > 0) {
 			return
 		}
 		if requests != nil {
 			f.answers = parseCount(requests[1])
 		}
-		if statuses := wrk2Statuses.FindStringSubmatch(line); statuses != nil {
+		if statuses := wrk2Statuses.find(line); statuses != nil {
 			f.addTimed(parseCount(statuses[1]), "HTTP error response")
 		}
-		if sockets := wrk2Sockets.FindStringSubmatch(line); sockets != nil {
+		if sockets := wrk2Sockets.find(line); sockets != nil {
 			for _, kind := range namedCount.FindAllStringSubmatch(sockets[1], -1) {
 				f.addUntimed(parseCount(kind[2]), "socket error", fmt.Sprintf(" (%.30s)", kind[1]))
 			}
@@ -152,10 +152,7 @@ func readLogFailures(runs logRuns) logFailures {
 	f := logFailures{beyond: map[string]int64{}}
 	for _, run := range runs {
 		for _, line := range run.other {
-			if !strings.Contains(line, "], Return=") {
-				continue
-			}
-			if m := ycsbReturn.FindStringSubmatch(line); m != nil && !strings.HasSuffix(m[2], "OK") {
+			if m := ycsbReturn.find(line); m != nil && !strings.HasSuffix(m[2], "OK") {
 				f.returns = append(f.returns, ycsbFailure{m[1], m[2], parseCount(m[3])})
 			}
 		}
@@ -216,10 +213,7 @@ func (h *Histogram) addErrors(n uint64) {
 // progress reports, or of a warm-up.
 func lastErrorTotal(lines []string) (total uint64, byOperation map[string]uint64) {
 	for _, line := range slices.Backward(lines) {
-		if !strings.ContainsAny(line, ":=") { // which is far quicker than the pattern
-			continue
-		}
-		m := errorTotal.FindStringSubmatch(line)
+		m := errorTotal.find(line)
 		if m == nil {
 			continue
 		}

@@ -1,7 +1,6 @@
 package result
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,17 +11,18 @@ import (
 const statedNumber = `(?:([1-9]\d{0,2}(?:,\d{3}){1,4}(?:\.\d+)?)|(\d{1,15}(?:[.,]\d+)?))(?:[\s"]|$)`
 
 var (
-	wrk2Rate = regexp.MustCompile(`Requests/sec:\s*` + statedNumber)
+	wrk2Rate = newLinePattern(`Requests/sec:\s*`+statedNumber, "Requests/sec:")
 	// summaryRate matches the rate in the summaries of wrk2, YCSB and cassandra-stress.
-	summaryRate   = regexp.MustCompile(`(?i)(?:Requests/sec:|Throughput\(ops/sec\),|\bOp rate\s*:)\s*` + statedNumber)
-	suiteRate     = regexp.MustCompile(`# put_per_s: ` + statedNumber)
-	suiteDuration = regexp.MustCompile(`# duration_s: ` + statedNumber)
+	summaryRate = newLinePattern(`(?i)(?:Requests/sec:|Throughput\(ops/sec\),|\bOp rate\s*:)\s*`+statedNumber,
+		"requests/sec:", "throughput(ops/sec),", "op rate")
+	suiteRate     = newLinePattern(`# put_per_s: `+statedNumber, "# put_per_s: ")
+	suiteDuration = newLinePattern(`# duration_s: `+statedNumber, "# duration_s: ")
 )
 
 // statedNumbers returns the [statedNumber] of each line that matches a pattern.
-func statedNumbers(lines []string, pattern *regexp.Regexp) (all []float64) {
+func statedNumbers(lines []string, pattern *linePattern) (all []float64) {
 	for _, line := range lines {
-		if m := pattern.FindStringSubmatch(line); m != nil {
+		if m := pattern.find(line); m != nil {
 			text := strings.ReplaceAll(m[1], ",", "") + strings.Replace(m[2], ",", ".", 1)
 			v, _ := strconv.ParseFloat(text, 64) // it has matched
 			all = append(all, v)
@@ -44,7 +44,7 @@ func findTableRates(all []*Histogram, lines []string) {
 			}
 			h.perS = readSuiteRates(below).perSecond(n)
 		case h.program == "wrk2":
-			if next := slices.IndexFunc(below, wrk2Start.MatchString); next >= 0 {
+			if next := slices.IndexFunc(below, wrk2Start.matches); next >= 0 {
 				below = below[:next]
 			}
 			if rates := statedNumbers(below, wrk2Rate); len(rates) > 0 {

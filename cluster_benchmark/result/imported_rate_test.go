@@ -41,7 +41,7 @@ func TestRatesOfHistogramFiles(t *testing.T) {
 		"a log without times":  {strings.Replace(logLine("", 0, 1), "1.000", "0.000", 1), []float64{0}},
 		"our table":            {table.String(), []float64{290}},
 		"our log":              {log.String(), []float64{290}},
-		"our older table":      {suiteRate.ReplaceAllString(table.String(), ""), []float64{300}},
+		"our older table":      {suiteRate.full.ReplaceAllString(table.String(), ""), []float64{300}},
 	} {
 		histograms, err := histogramsIn(t, c.text)
 		var got []float64

@@ -2,7 +2,6 @@ package result
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,7 +24,7 @@ type logRun struct {
 type logRuns []logRun
 
 // timeComment captures the kind of a time in the header of a run, and its seconds since the epoch.
-var timeComment = regexp.MustCompile(`#\[(Base|Start)Time: (\d{1,12}(?:[.,]\d+)?)`)
+var timeComment = newLinePattern(`#\[(Base|Start)Time: (\d{1,12}(?:[.,]\d+)?)`, "Time: ")
 
 const versionComment = "#[Histogram log format version"
 
@@ -41,7 +40,7 @@ func (r *logRun) addInterval(i *interval) {
 
 // addOther adds a line that is no interval. A header below an interval begins the next run.
 func (runs *logRuns) addOther(at int, line string) {
-	stated := timeComment.FindStringSubmatch(line)
+	stated := timeComment.find(line)
 	if (stated != nil || strings.Contains(line, versionComment)) && runs.last().begun {
 		*runs = append(*runs, logRun{line: at})
 	}

@@ -18,25 +18,15 @@ import (
 var (
 	// tableHeader captures the prefix, the unit as in "Value(ms)", and the separator if the table
 	// is CSV.
-	tableHeader = regexp.MustCompile(`^(.*?)"?\bValue(?:\s*[(\[]([^)\]]*)[)\]])?"?\s*([,;]?)\s*"?Percentile"?[\s,;]+"?TotalCount`)
-	tableMean   = regexp.MustCompile(`#\[Mean\s*=\s*(\d+(?:[.,]\d+)?)`)
-	tableTotal  = regexp.MustCompile(`#\[Max\s*=.*Total count\s*=\s*(\d+)\s*\]`)
+	tableHeader = newLinePattern(`^(.*?)"?\bValue(?:\s*[(\[]([^)\]]*)[)\]])?"?\s*([,;]?)\s*"?Percentile"?[\s,;]+"?TotalCount`, "TotalCount")
+	tableMean   = newLinePattern(`#\[Mean\s*=\s*(\d+(?:[.,]\d+)?)`, "#[Mean")
+	tableTotal  = newLinePattern(`#\[Max\s*=.*Total count\s*=\s*(\d+)\s*\]`, "#[Max")
 	// wrk2Heading stands above each table of wrk2, and captures "Recorded" or "Uncorrected".
-	wrk2Heading = regexp.MustCompile(`Latency Distribution \(HdrHistogram - (\w+)`)
+	wrk2Heading = newLinePattern(`Latency Distribution \(HdrHistogram - (\w+)`, "(HdrHistogram - ")
 	// namedPercentile is a line such as "99.000%  1.25ms". The rows of a table miss p99, so wrk2
 	// prints such lines above it and the suite below it.
-	namedPercentile = regexp.MustCompile(`(?:^|\s)(\d+\.\d+)%\s+(\d+\.\d+(?:us|ms|s|m|h))\s*$`)
+	namedPercentile = newLinePattern(`(?:^|\s)(\d+\.\d+)%\s+(\d+\.\d+(?:us|ms|s|m|h))\s*$`, "%")
 )
-
-// matchHeader returns what [tableHeader] captures, or nil.
-func matchHeader(line string) []string {
-	if !strings.Contains(line, "TotalCount") { // which is far quicker than the pattern
-		return nil
-	}
-	return tableHeader.FindStringSubmatch(line)
-}
-
-func isHeader(line string) bool { return matchHeader(line) != nil }
 
 // row is a row of a percentile table: total operations took at most value.
 type row struct {
@@ -57,7 +47,7 @@ type table struct {
 func readTables(lines []string) (all []*Histogram, problem *setting.FileError) {
 	from := 0 // the first line after the previous table and its comments
 	for at := 0; at < len(lines); at++ {
-		header := matchHeader(lines[at])
+		header := tableHeader.find(lines[at])
 		if header == nil {
 			continue
 		}
@@ -104,11 +94,11 @@ func (t *table) read(from, header int) (h *Histogram, end int, problem *setting.
 	}
 	h = &Histogram{line: header + 1, listed: true}
 	for ; end < len(t.lines) && t.isComment(end); end++ {
-		if mean := tableMean.FindStringSubmatch(t.lines[end]); mean != nil {
+		if mean := tableMean.find(t.lines[end]); mean != nil {
 			h.mean, _ = strconv.ParseFloat(strings.Replace(mean[1], ",", ".", 1), 64) // it has matched
 		}
 		last := strconv.FormatInt(rows[len(rows)-1].total, 10)
-		if total := tableTotal.FindStringSubmatch(t.lines[end]); total != nil && total[1] != last {
+		if total := tableTotal.find(t.lines[end]); total != nil && total[1] != last {
 			return nil, 0, problemAt(end, "a total count of %s, but the rows end at %s", brief.Value(total[1]), last)
 		}
 	}
@@ -138,7 +128,7 @@ func (h *Histogram) recognizeTable(around []string) {
 	}
 	h.setBatch(readBatches(around))
 	for _, line := range around {
-		if heading := wrk2Heading.FindStringSubmatch(line); heading != nil {
+		if heading := wrk2Heading.find(line); heading != nil {
 			h.program, h.Unit, h.Tag = "wrk2", cmp.Or(h.Unit, Unit(time.Millisecond)), strings.ToLower(heading[1])
 		}
 	}
@@ -146,7 +136,7 @@ func (h *Histogram) recognizeTable(around []string) {
 
 // fields returns the cells of a line, without the logger's prefix and without empty cells.
 func (t *table) fields(at int) []string {
-	words := strings.Fields(t.lines[at])
+	words := strings.Fields(searched(t.lines[at]))
 	// Some loggers put a prefix only before the first line of a message.
 	bareRow := (len(words) == 3 || len(words) == 4) && decimalNumber.MatchString(words[0])
 	bareComment := len(words) > 0 && strings.HasPrefix(words[0], "#")
@@ -248,10 +238,7 @@ func withNamed(rows []row, around []string, unit Unit) []row {
 	const addedMax = 100 // programs name about ten, and each moves the later rows
 	total, added := float64(rows[len(rows)-1].total), 0
 	for _, line := range around {
-		if !strings.Contains(line, "%") {
-			continue
-		}
-		match := namedPercentile.FindStringSubmatch(line)
+		match := namedPercentile.find(line)
 		if match == nil {
 			continue
 		}
