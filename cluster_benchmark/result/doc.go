@@ -68,6 +68,6 @@
 // goal. imported.go reads histogram files, by imported_table.go and imported_log.go;
 // imported_times.go interprets a log's times, imported_runs.go aligns joined logs, and
 // imported_rate.go finds the rates. decoder.go decodes the histograms of any file, and
-// imported_encodings.go the forms that only logs have. limits.go and imported_pattern.go bound what a
-// file may cost to read.
+// imported_encodings.go the forms that only logs have. limits.go, imported_survey.go and
+// imported_pattern.go bound what a file may cost to read.
 package result

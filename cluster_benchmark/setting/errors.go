@@ -48,7 +48,7 @@ func (e *FileError) Error() string {
 	return fmt.Sprintf("%s:%d: %s", brief.Line(e.File), e.Line, e.Problem)
 }
 
-// sizeError says that a file is too large. [ReadFile] returns it; the caller names the file.
-type sizeError struct{ max int64 }
+// SizeError says that a file is too large. [ReadFile] and [ReadText] return it; the caller names the file.
+type SizeError struct{ max int64 }
 
-func (e *sizeError) Error() string { return "more than " + Count(float64(e.max)) + " bytes" }
+func (e *SizeError) Error() string { return "more than " + Count(float64(e.max)) + " bytes" }

@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"errors"
@@ -22,49 +23,108 @@ func ReadFile(name string, bytesMax int64) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
+	return readAll(f, bytesMax)
+}
+
+func readAll(f *os.File, bytesMax int64) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(f, bytesMax+1))
 	if err == nil && int64(len(data)) > bytesMax {
-		return nil, &sizeError{bytesMax}
+		return nil, &SizeError{bytesMax}
 	}
 	return data, err
 }
 
-// decompressed returns the content of a file that may be compressed with gzip or zstd, whatever its
-// name, up to bytesMax bytes.
-func decompressed(data []byte, bytesMax int64) ([]byte, error) {
-	var content io.Reader
-	var err error
+// rereadable returns the bytes of a file, up to bytesMax, in a form that can be read twice. Only a
+// pipe is held in memory for that.
+func rereadable(f *os.File, bytesMax int64) (io.ReaderAt, error) {
+	info, err := f.Stat()
 	switch {
-	case bytes.HasPrefix(data, []byte{0x1f, 0x8b}):
-		content, err = gzip.NewReader(bytes.NewReader(data))
-	case bytes.HasPrefix(data, []byte{0x28, 0xb5, 0x2f, 0xfd}):
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular():
+		data, err := readAll(f, bytesMax)
+		return bytes.NewReader(data), err
+	case info.Size() > bytesMax:
+		return nil, &SizeError{bytesMax}
+	}
+	return f, nil
+}
+
+// copyContent copies up to bytesMax bytes of the content of a file, which may be compressed with
+// gzip or zstd, whatever its name.
+func copyContent(to io.Writer, file io.ReaderAt, bytesMax int64) (size int64, err error) {
+	stored := bufio.NewReader(io.NewSectionReader(file, 0, bytesMax+1))
+	start, _ := stored.Peek(4) // the copy meets any error again
+	content, isCompressed := io.Reader(stored), true
+	switch {
+	case bytes.HasPrefix(start, []byte{0x1f, 0x8b}):
+		content, err = gzip.NewReader(stored)
+	case bytes.HasPrefix(start, []byte{0x28, 0xb5, 0x2f, 0xfd}):
 		var d *zstd.Decoder
-		if d, err = zstd.NewReader(bytes.NewReader(data), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(uint64(bytesMax))); err == nil {
+		if d, err = zstd.NewReader(stored, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(uint64(bytesMax))); err == nil {
 			defer d.Close()
 			content = d
 		}
 	default:
-		return data, nil
+		isCompressed = false
 	}
 	if err == nil {
-		data, err = io.ReadAll(io.LimitReader(content, bytesMax+1))
+		size, err = io.Copy(to, io.LimitReader(content, bytesMax+1))
 	}
-	if errors.Is(err, zstd.ErrWindowSizeExceeded) || int64(len(data)) > bytesMax {
-		return nil, &sizeError{bytesMax}
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) || errors.Is(err, zstd.ErrDecoderSizeExceeded) || size > bytesMax {
+		return 0, &SizeError{bytesMax}
 	}
-	if err != nil {
-		return nil, fmt.Errorf("the compressed data is damaged or incomplete (%w)", err)
+	if err != nil && isCompressed {
+		return 0, fmt.Errorf("the compressed data is damaged or incomplete (%w)", err)
 	}
-	return data, nil
+	return size, err
 }
 
-// ReadText reads a text file, which may be compressed. For data that is not text it returns a
-// [FileError].
-func ReadText(name string, bytesMax int64) ([]byte, error) {
-	data, err := ReadFile(name, bytesMax)
-	if err == nil {
-		data, err = decompressed(data, bytesMax)
+// Preview sees the content of a file before that is loaded: decompressed, but in its own encoding.
+type Preview interface {
+	// Write takes the next part, which it may not keep. It never fails.
+	io.Writer
+	// Check is called after the last part. An error refuses the file.
+	Check() error
+}
+
+type noPreview struct{ io.Writer }
+
+func (noPreview) Check() error { return nil }
+
+// readContent returns the content of a file. It measures the content first, so that a refusal needs
+// no memory, and an accepted file no more than its size.
+func readContent(name string, bytesMax int64, preview Preview) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
 	}
+	defer f.Close()
+	file, err := rereadable(f, bytesMax)
+	if err != nil {
+		return nil, err
+	}
+	size, err := copyContent(preview, file, bytesMax)
+	if err != nil {
+		return nil, err
+	}
+	if err := preview.Check(); err != nil {
+		return nil, err
+	}
+	content := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err = copyContent(content, file, bytesMax)
+	return content.Bytes(), err
+}
+
+// ReadText reads a text file of up to bytesMax bytes, which may be compressed. For data that is not
+// text it returns a [FileError].
+func ReadText(name string, bytesMax int64) ([]byte, error) {
+	return ReadTextAfter(noPreview{io.Discard}, name, bytesMax)
+}
+
+// ReadTextAfter is [ReadText] for a file that must pass a preview.
+func ReadTextAfter(preview Preview, name string, bytesMax int64) ([]byte, error) {
+	data, err := readContent(name, bytesMax, preview)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +139,11 @@ func ReadText(name string, bytesMax int64) ([]byte, error) {
 // removes all marks: joined files have one at each beginning. For data that is not text it returns
 // a [FileError].
 func Text(file string, data []byte) ([]byte, error) {
-	text := charset.Decode(data)
+	text := data
+	// Decode copies even UTF-8, so it gets only data that may begin with a mark.
+	if len(data) > 0 && (data[0] == 0 || data[0] >= utf8.RuneSelf) {
+		text = charset.Decode(data)
+	}
 	if mark := []byte(charset.Mark); bytes.Contains(text, mark) {
 		text = bytes.ReplaceAll(text, mark, nil)
 	}

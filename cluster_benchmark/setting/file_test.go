@@ -124,7 +124,7 @@ func TestReadFile(t *testing.T) {
 	if data, err := ReadFile(name, 5); err != nil || string(data) != "12345" {
 		t.Errorf("%q, %v", data, err)
 	}
-	var size *sizeError
+	var size *SizeError
 	if _, err := ReadFile(name, 4); !errors.As(err, &size) || size.max != 4 {
 		t.Errorf("5 bytes where 4 are allowed: %v", err)
 	}
@@ -152,7 +152,7 @@ func TestPipesAreRead(t *testing.T) {
 		}
 		w.Close()
 		data, err := ReadFile(filepath.Join("/dev/fd", strconv.Itoa(int(r.Fd()))), 5)
-		var size *sizeError
+		var size *SizeError
 		if ok := err == nil && string(data) == c.text; ok != c.ok || !ok && !errors.As(err, &size) {
 			t.Errorf("%q, %v", data, err)
 		}

@@ -37,7 +37,7 @@ var version = regexp.MustCompile(`(?m)^%YAML .*`)
 // is a [FileError]; an error of set gets the key's line.
 func YAML(file string, data []byte, set func(key string, v Value) error) error {
 	if len(data) > YAMLBytesMax {
-		return &FileError{File: file, Problem: (&sizeError{YAMLBytesMax}).Error() + ", want a file of settings"}
+		return &FileError{File: file, Problem: (&SizeError{YAMLBytesMax}).Error() + ", want a file of settings"}
 	}
 	text, err := Text(file, data)
 	if err != nil {
