@@ -63,9 +63,9 @@ func TestBadComparisons(t *testing.T) {
 	}
 	for _, c := range []struct{ args, want string }{
 		{"compare", "compare: want files of results"},
-		{"compare " + empty + " " + one, empty + ": no results in it, want one JSON object a line"},
+		{"compare " + empty + " " + one, empty + ": no results in it, want " + result.WantsFormat},
 		{"compare " + one + "x " + one, one + "x: no such file or directory, want a file of results"},
-		{"compare " + noResult + " " + one, noResult + ":1: not a result: \"put/s 100\", want one JSON object a line and no other text"},
+		{"compare " + noResult + " " + one, noResult + ":1: not a result: \"put/s 100\", want " + result.WantsFormat},
 		{"compare " + one, "compare: " + one + " holds no results that differ in one setting alone: nothing to compare, want another file"},
 		{"compare --json x a b", `--json: unknown flag of "compare", want one of --fail-above, --limit, --verdict-markdown, --verdict-json, --baseline, --row, --unit, --tag, --csv, --html, --help`},
 		{"compare --baseline ../x a", "--baseline ../x: want a name of letters, digits, dots, dashes and underscores, of which the first is a letter or digit"},

@@ -61,6 +61,35 @@ func TestHistogramFlags(t *testing.T) {
 	}
 }
 
+func TestFilesOfOtherToolsAreRefusedWithTheFormats(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"text.txt":   "\nConcurrency Level: 10\nComplete requests: 100\n",
+		"calls.csv":  "timeStamp,elapsed,label\n1700000000000,12,read\n",
+		"calls.xml":  "<?xml version=\"1.0\"?>\n<testResults/>\n",
+		"go.txt":     "BenchmarkPut-2   1000   1200 ns/op\n",
+		"numbers":    "12\n13\n",
+		"python.txt": "{'p99': 12}\n",
+		"cut.json":   `{"metrics": {"p99": 12`,
+		"long.json":  "[0" + strings.Repeat(",0", 1_000_001) + "]",
+		"named.json": `{"schema": "v2", "p99": 12}`,
+		"calls.bin":  "\x7f\xff\x81\x03\x01\x00\x06Result",
+		"latin1.txt": "p99: 12 \xb5s\n",
+		"other.hlog": "p99: 12\n",
+		"empty":      "",
+	} {
+		name = filepath.Join(dir, name)
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		_, err := readSources([]string{name}, histogramFlags{})
+		if err == nil || !strings.HasSuffix(err.Error(), result.WantsFormat) || strings.Contains(err.Error(), "one JSON object") {
+			t.Errorf("%s: %v, want the formats", name, err)
+		}
+	}
+}
+
 // sourcesOf returns the name of each source of a command line and, for a histogram, its maximum.
 func sourcesOf(line string) (text string, err error) {
 	var flags histogramFlags

@@ -21,7 +21,7 @@ func refuseSummary(file string, text []byte) error {
 	text = text[:min(len(text), 64<<10)] // a summary is short, and the patterns are slow
 	for _, s := range summaries {
 		if s.pattern.Match(text) {
-			return &setting.FileError{File: file, Problem: s.kind + " without a histogram that can be compared, want " + formatsRead}
+			return &setting.FileError{File: file, Problem: s.kind + " without a histogram that can be compared, want " + WantsFormat}
 		}
 	}
 	return ErrNoHistogram

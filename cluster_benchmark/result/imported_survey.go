@@ -84,7 +84,8 @@ func (s *survey) checkLimits() error {
 	problem := ""
 	switch {
 	case s.size > fileBytesMax && s.histogramBytes == 0:
-		problem = "more than " + textMax + " and no interval log, want at most that much of " + textFormats
+		problem = "more than " + textMax + " and no interval log, want at most that much of " + textFormats +
+			", or else an interval log or the output of ghz --format json"
 	case s.size-s.histogramBytes > fileBytesMax:
 		problem = "more than " + textMax + " of text besides histograms, want less in one file"
 	case max(s.lineFeeds, s.returns) > linesMax:

@@ -169,7 +169,7 @@ func TestReadFile(t *testing.T) {
 		t.Errorf("read %+v, %v", got, err)
 	}
 	for _, c := range []struct{ content, want string }{
-		{"", "r.jsonl: no results in it, want one JSON object a line"},
+		{"", "r.jsonl: no results in it, want " + WantsFormat},
 		{`{"schema":1}` + "\n" + `{"schema":2}`, "r.jsonl:2: not a result: schema 2, want 1"},
 		{`{"schema":1,"ops":"many"}`, "r.jsonl:1: not a result: ops is a JSON string, want uint64"},
 		{`{"schema":1}` + "\n" + `{"schema":1,"profile":"f` + "\xfc" + `r"}`, "r.jsonl:2: not UTF-8, want the file saved in that encoding"},
@@ -181,7 +181,7 @@ func TestReadFile(t *testing.T) {
 		{`{"schema":1,"safety":{"ok":null}}`, "safety.ok is null"},
 		{`{"schema":1,"series":[{"ops":1},{"ops":null}]}`, "series.1.ops is null"},
 		{`{"schema":1,"ceiling_ratio":{"disk":null}}`, "ceiling_ratio.disk is null"},
-		{`[]`, "r.jsonl: no results in it, want one JSON object a line"},
+		{`[]`, "r.jsonl: no results in it, want " + WantsFormat},
 		{`[{"schema":1},` + "\n" + `{"schema":2}]`, "r.jsonl:2: not a result"},
 		{`[{"schema":1}`, "r.jsonl:1: the list is cut short after 1 result"},
 		{`{"schema":1}` + "\r" + `{"schema":1,"ops":1` + "\r" + `{"schema":1}`, "r.jsonl:2: the result is cut short"},
