@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -117,6 +118,66 @@ func TestSourcesOfTheToken(t *testing.T) {
 	}
 }
 
+func named(uris ...*url.URL) func(*x509.Certificate) {
+	return func(c *x509.Certificate) { c.URIs = uris }
+}
+
+func showing(own *trust.Issued) func(*http.Request) {
+	chain := []*x509.Certificate{own.Certificate}
+	return func(r *http.Request) {
+		r.TLS = &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}}
+	}
+}
+
+// TestClientIsNoOperator: applications and monitoring have that certificate.
+func TestClientIsNoOperator(t *testing.T) {
+	t.Setenv(trust.TokenVariable, "")
+	own, cfg := must(trust.NewAuthority("of the cluster")), lone()
+	cfg.TLS = &engine.TLS{Config: must(own.Issue("orders", 1)).Config(own)}
+	node, client := lead(t, must(engine.Open(cfg, quoting{}))), showing(must(own.Issue("orders", 0)))
+	for _, h := range []http.Handler{New(node, Config{}), New(node, Config{Token: token})} {
+		if w := call(h, "GET status", client); w.Code != http.StatusOK {
+			t.Errorf("the status: %d %s", w.Code, w.Body)
+		}
+		for _, line := range privileged {
+			w := call(h, line, client)
+			if w.Code != http.StatusUnauthorized || !strings.Contains(w.Body.String(), "/millrace/orders/operator") {
+				t.Errorf("%s: %d %s, want 401 and the operator's URI", line, w.Code, w.Body)
+			}
+		}
+	}
+	h := New(node, Config{Token: token})
+	if w := call(h, "GET groups", client, bearing(token)); w.Code != http.StatusOK {
+		t.Errorf("with the token: %d %s", w.Code, w.Body)
+	}
+	_, _ = node.Propose(t.Context(), []byte("secret")) // stops the node
+	<-node.Done()
+	if got := call(h, "GET status", client).Body.String(); strings.Contains(got, "secret") {
+		t.Errorf("a client reads %s", got)
+	}
+}
+
+// vouching is a node whose own transport accepts every certificate.
+type vouching struct{ identity }
+
+func (vouching) ClusterID() string                           { return "orders" }
+func (vouching) CheckCertificate(*tls.ConnectionState) error { return nil }
+
+// TestOwnTransportChoosesOperators, unless a certificate has one of our roles.
+func TestOwnTransportChoosesOperators(t *testing.T) {
+	g := &gate{node: vouching{}}
+	for uri, admitted := range map[*url.URL]bool{
+		{Scheme: "spiffe", Host: "x", Path: "/staff"}: true,
+		trust.Name("x", "orders", 0):                  false,
+		trust.OperatorName("x", "others"):             false,
+	} {
+		err := g.checkOperator(&tls.ConnectionState{PeerCertificates: []*x509.Certificate{{URIs: []*url.URL{uri}}}})
+		if (err == nil) != admitted {
+			t.Errorf("%v: %v, want it admitted: %t", uri, err, admitted)
+		}
+	}
+}
+
 // TestCertificatesOfOthers: the program's server may accept certificates that the node doesn't.
 func TestCertificatesOfOthers(t *testing.T) {
 	own, customers := must(trust.NewAuthority("of the cluster")), must(trust.NewAuthority("of the customers"))
@@ -124,23 +185,21 @@ func TestCertificatesOfOthers(t *testing.T) {
 	cfg.TLS = &engine.TLS{Config: must(own.Issue("orders", 1)).Config(own)}
 	secured := New(lead(t, must(engine.Open(cfg, stateless{}))), Config{Token: token})
 	plain := New(lead(t, must(engine.Open(lone(), stateless{}))), Config{Token: token})
+	operator, foreign := named(trust.OperatorName("x", "orders")), trust.OperatorName("x", "others")
 	for name, c := range map[string]struct {
 		handler http.Handler
 		shown   *trust.Issued
 		want    int
 	}{
-		"a client":             {secured, must(own.Issue("orders", 0)), http.StatusOK},
-		"a node":               {secured, must(own.Issue("orders", 2)), http.StatusOK},
-		"another cluster's":    {secured, must(own.Issue("others", 0)), http.StatusUnauthorized},
-		"one without a name":   {secured, must(own.Issue("orders", 0, func(c *x509.Certificate) { c.URIs = nil })), http.StatusUnauthorized},
-		"another authority's":  {secured, must(customers.Issue("orders", 0)), http.StatusUnauthorized},
-		"a node without trust": {plain, must(own.Issue("orders", 0)), http.StatusUnauthorized},
+		"an operator":                   {secured, must(own.Issue("orders", 0, operator)), http.StatusOK},
+		"a client that operates others": {secured, must(own.Issue("orders", 0, named(foreign, trust.Name("x", "orders", 0)))), http.StatusUnauthorized},
+		"a node":                        {secured, must(own.Issue("orders", 2)), http.StatusOK},
+		"another cluster's":             {secured, must(own.Issue("others", 0, named(foreign))), http.StatusUnauthorized},
+		"one without a name":            {secured, must(own.Issue("orders", 0, named())), http.StatusUnauthorized},
+		"another authority's":           {secured, must(customers.Issue("orders", 0, operator)), http.StatusUnauthorized},
+		"a node without trust":          {plain, must(own.Issue("orders", 0, operator)), http.StatusUnauthorized},
 	} {
-		chain := []*x509.Certificate{c.shown.Certificate}
-		w := call(c.handler, "GET groups", func(r *http.Request) {
-			r.TLS = &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}}
-		})
-		if w.Code != c.want {
+		if w := call(c.handler, "GET groups", showing(c.shown)); w.Code != c.want {
 			t.Errorf("%s: %d %s, want %d", name, w.Code, w.Body, c.want)
 		}
 	}

@@ -28,11 +28,12 @@
 //
 //	export MILLRACE_TOKEN=$(openssl rand -hex 16)
 //
-// A certificate of a client or node of the cluster, which the handler verifies by the node's
-// [engine.Config].TLS. [TLS] derives the configuration of the program's HTTP server from that:
+// A certificate of an operator or node of the cluster, which the handler verifies by the node's
+// [engine.Config].TLS. A client's certificate gets only the status. [TLS] derives the configuration
+// of the program's HTTP server from the node's:
 //
 //	web := &http.Server{Handler: mux}
-//	web.TLSConfig, err = admin.TLS(cfg) // millrace status --at 10.0.0.1:8001 --cert client.pem --key client.key --ca authorities.pem
+//	web.TLSConfig, err = admin.TLS(cfg) // millrace status --at 10.0.0.1:8001 --cert operator.pem --key operator.key --ca authorities.pem
 //
 // The program's own authentication, in front of the handler: set [Config].AlreadyAuthenticated.
 //

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TLS returns the configuration for an [http.Server] that admits only clients and nodes of the
-// node's cluster, by the certificates in [engine.Config].TLS:
+// TLS returns the configuration for an [http.Server] that admits only the nodes, clients and
+// operators of the node's cluster, by the certificates in [engine.Config].TLS:
 //
 //	web := &http.Server{Handler: mux}
 //	web.TLSConfig, err = admin.TLS(cfg) // cfg as for engine.Open
@@ -48,7 +48,7 @@ func TLS(cfg engine.Config) (*tls.Config, error) {
 }
 
 // ClientTLS returns the client configuration for a server that uses [TLS], given the files of a
-// client or node of the cluster:
+// client, operator or node of the cluster:
 //
 //	files, err := admin.ClientTLS(engine.TLS{Certificate: "client.pem", Key: "client.key", Authorities: "authorities.pem"})
 //	...

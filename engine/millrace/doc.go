@@ -21,7 +21,7 @@
 //	millrace delete-group --group ID    show which hosts have a group; --accept-loss deletes it on all of them
 //
 // All but status need a credential: the nodes' token, in the environment variable MILLRACE_TOKEN or
-// in --token-file, or a certificate of the cluster, in --cert.
+// in --token-file, or an operator's certificate, in --cert.
 //
 // The command finds the members by the URLs that they publish in [engine.Config].MemberData.
 // Without those, it assumes the same offset between the Raft port and the HTTP port on every node.

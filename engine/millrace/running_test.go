@@ -1,10 +1,12 @@
 package main
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -84,10 +86,14 @@ func startCluster(t *testing.T, n int, adjust ...func(*running)) *running {
 func (c *running) peer(id int) string  { return fmt.Sprint("127.0.0.1:", c.port+id) }
 func (c *running) admin(id int) string { return fmt.Sprint("127.0.0.1:", c.port+10+id) }
 
-// certificate writes the files of a node, or of a client if id is 0.
+// certificate writes the files of a node, or of an operator if id is 0.
 func (c *running) certificate(id int) trust.Source {
 	c.Helper()
-	own, err := c.signs.Issue(c.name, engine.NodeID(id))
+	own, err := c.signs.Issue(c.name, engine.NodeID(id), func(leaf *x509.Certificate) {
+		if id == 0 {
+			leaf.URIs = []*url.URL{trust.OperatorName("x", c.name)}
+		}
+	})
 	if err != nil {
 		c.Fatal(err)
 	}

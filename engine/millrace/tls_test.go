@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -18,10 +19,21 @@ func authority(t *testing.T) *trust.Authority {
 	return a
 }
 
-// TestCertificates: clients and nodes of the cluster are admitted, and nobody else.
+// wrongToken returns a file with a token that no node accepts.
+func wrongToken(t *testing.T) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(file, []byte("not-the-token-of-these-tests"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// TestCertificates: operators and nodes of the cluster are admitted, and clients only to the status.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, func(c *running) { c.signs = authority(t) })
+	c.flags = append(c.flags, "--token-file", wrongToken(t)) // so that only the certificate counts
 	client := c.flags
 	c.start(4)
 	c.do("add", "4="+c.peer(4))
@@ -29,8 +41,22 @@ func TestCertificates(t *testing.T) {
 	c.do("backup", backup)
 	c.do("restore", backup)
 	node := c.certificate(2)
-	c.flags = []string{"--cert", node.Certificate, "--key", node.Key, "--ca", node.Authorities}
+	c.flags = []string{"--cert", node.Certificate, "--key", node.Key, "--ca", node.Authorities, "--token-file", wrongToken(t)}
 	c.do("transfer", "2")
+
+	issued, err := c.signs.Issue(c.name, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	monitoring, err := issued.Write(t.TempDir(), "client", c.signs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.flags = []string{"--cert", monitoring.Certificate, "--key", monitoring.Key, "--ca", monitoring.Authorities, "--token-file", wrongToken(t)}
+	c.do("status")
+	if _, says := c.ends(exitUsage, "transfer", "1"); !strings.Contains(says, "want an operator's") {
+		t.Errorf("with a client's certificate, transfer says %q", says)
+	}
 
 	refused := func(want string, flags ...string) {
 		t.Helper()

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Issues the certificates for a cluster, and stores them in the Secrets kv-node and kv-client:
+# Issues the certificates for a cluster, and stores them in the Secrets kv-node, kv-client and kv-operator:
 #
 #     examples/kubernetes/certificates.sh [CLUSTER]
 #
@@ -39,3 +39,4 @@ issue() {
 }
 issue node peer,DNS:kv-clients # curl and Prometheus check the name
 issue client client
+issue operator operator

@@ -37,7 +37,7 @@ spec:
     matchLabels:
       app: kv
 ---
-# Nodes admit only peers and clients with a certificate. This also keeps other pods from using up their connections.
+# Nodes admit only those who have a certificate. This also keeps other pods from using up their connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

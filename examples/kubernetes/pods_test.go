@@ -347,10 +347,14 @@ func TestOperation(t *testing.T) {
 	p.waitVoters(3)
 
 	// A backup by way of one forwarded port.
-	backup := p.path(0, "backup")
-	p.run([]string{"backup", backup, "--cert", p.clientCertificate(), "--at", p.http[0]})
+	backup, operator := p.path(0, "backup"), filepath.Join(p.dir, "kv-operator", "operator.pem")
+	refused := exec.Command(filepath.Join(programDir, "millrace"), "backup", backup, "--cert", p.clientCertificate(), "--at", p.http[0])
+	if out, err := refused.CombinedOutput(); err == nil || !strings.Contains(string(out), "want an operator's") {
+		t.Errorf("with the certificate of applications, a backup ends with %v\n%s", err, out)
+	}
+	p.run([]string{"backup", backup, "--cert", operator, "--at", p.http[0]})
 	p.millrace("transfer", "kv-0.kv:7001")
-	p.run([]string{"restore", backup, "--cert", p.clientCertificate(), "--at", p.http[0]})
+	p.run([]string{"restore", backup, "--cert", operator, "--at", p.http[0]})
 
 	// A lost quorum.
 	for pod := range 3 {

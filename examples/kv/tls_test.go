@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TestCertificates: with certificates, a node serves clients and operators that have one, and
+// TestCertificates: with certificates, a node serves clients that have one, and
 // nobody else.
 func TestCertificates(t *testing.T) {
 	t.Parallel()

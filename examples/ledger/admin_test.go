@@ -57,9 +57,16 @@ func newAuthority(t *testing.T) (issue func(paths ...string) engine.TLS) {
 
 // serveAdmin serves the routes of a node at an address, and returns their address on loopback.
 func serveAdmin(t *testing.T, address string, files engine.TLS) string {
-	operators := must(listenAdmin(address, &engine.Config{ClusterID: "test", TLS: &files}))
-	stop := operators.start(startSingle(t, 1).node)
-	t.Cleanup(func() { stop() })
+	config := engine.Config{ClusterID: "test", NodeID: 1, Dir: t.TempDir(), Listen: "127.0.0.1:0", TLS: &files}
+	operators := must(listenAdmin(address, &config))
+	node := must(engine.Open(config, accounts.New()))
+	stop := operators.start(node)
+	t.Cleanup(func() {
+		stop()
+		check(t, node.Close())
+	})
+	check(t, node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()})))
+	must(node.WaitLeader(t.Context()))
 	return fmt.Sprint("127.0.0.1:", operators.listener.Addr().(*net.TCPAddr).Port)
 }
 
@@ -73,19 +80,20 @@ func httpStatus(client *http.Client, method, url string) int {
 	return response.StatusCode
 }
 
-func TestAdminBeyondLoopbackAdmitsOnlyNodes(t *testing.T) {
+func TestAdminBeyondLoopbackAdmitsOnlyOperators(t *testing.T) {
 	issue := newAuthority(t)
 	node := issue("test/peer")
 	address := serveAdmin(t, ":0", node)
 	foreign := newAuthority(t)("test/peer")
 	for name, c := range map[string]struct {
 		files           engine.TLS
-		routes, metrics int
+		backup, metrics int
 	}{
 		"any node":                        {node, http.StatusOK, http.StatusOK},
 		"node 2":                          {issue("test/peer/2"), http.StatusOK, http.StatusOK},
-		"a client":                        {issue("test/client"), http.StatusForbidden, http.StatusOK},
-		"a client that is another's node": {issue("test/client", "other/peer"), http.StatusForbidden, http.StatusOK},
+		"an operator":                     {issue("test/operator"), http.StatusOK, http.StatusOK},
+		"a client":                        {issue("test/client"), http.StatusUnauthorized, http.StatusOK},
+		"a client that is another's node": {issue("test/client", "other/peer"), http.StatusUnauthorized, http.StatusOK},
 		"a client without a URI":          {issue(), 0, 0},
 		"another cluster's node":          {issue("other/peer"), 0, 0},
 		"another authority's node":        {foreign, 0, 0},
@@ -95,7 +103,7 @@ func TestAdminBeyondLoopbackAdmitsOnlyNodes(t *testing.T) {
 		config.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(c.files.Certificate, c.files.Key))}
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 		for request, want := range map[string]int{
-			"GET /millrace/v1/status": c.routes, "POST /millrace/v1/backup": c.routes, "GET /metrics": c.metrics,
+			"GET /millrace/v1/status": c.metrics, "POST /millrace/v1/backup": c.backup, "GET /metrics": c.metrics,
 		} {
 			method, path, _ := strings.Cut(request, " ")
 			if got := httpStatus(client, method, "https://"+address+path); got != want {

@@ -7,11 +7,12 @@
 //
 // # Names
 //
-// A certificate identifies a node or client by a URI among its subject alternative names:
+// A certificate identifies a node, client or operator by a URI among its subject alternative names:
 //
 //	spiffe://example.org/millrace/prod/peer/3    node 3 of the cluster prod, to its peers and to clients
 //	spiffe://example.org/millrace/prod/peer      any node of the cluster prod
 //	spiffe://example.org/millrace/prod/client    a client of the cluster prod
+//	spiffe://example.org/millrace/prod/operator  an operator of the cluster prod
 //
 // The domain is free to choose, since trust depends on the authority. The cluster's name is escaped
 // as in any URL. A certificate may have several such names, and other ones.

@@ -7,9 +7,9 @@ import (
 	"errors"
 )
 
-// CheckClient returns an error unless the client of a connection is a node or client of the
-// cluster. Another server has accepted that connection, perhaps by other authorities, so this
-// repeats the checks of [Credentials.Server]. The handshake only proves that the client has the key.
+// CheckClient returns an error unless the client of a connection has any role in the cluster.
+// Another server has accepted that connection, perhaps by other authorities, so this repeats the
+// checks of [Credentials.Server]. The handshake only proves that the client has the key.
 func (c *Credentials) CheckClient(s *tls.ConnectionState) (err error) {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return errors.New("it has no certificate")

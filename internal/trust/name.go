@@ -20,25 +20,37 @@ type Role uint8
 const (
 	Peer   Role = iota // a node of the same cluster
 	Client             // served by the cluster, but not part of it
-	Anyone             // one of them
+	Anyone             // one of them, or an operator
 
 	roles
 )
 
 const (
-	scheme     = "spiffe"
-	product    = "millrace"
-	pathPeer   = "peer"
-	pathClient = "client"
+	scheme       = "spiffe"
+	product      = "millrace"
+	pathPeer     = "peer"
+	pathClient   = "client"
+	pathOperator = "operator"
 )
 
 // Name returns the URI that identifies a node of a cluster in a certificate, or a client if node
 // is 0.
 func Name(domain, cluster string, node codec.NodeID) *url.URL {
-	last := pathClient
-	if node != 0 {
-		last = fmt.Sprint(pathPeer, "/", node)
+	if node == 0 {
+		return nameEndingIn(domain, cluster, pathClient)
 	}
+	return nameEndingIn(domain, cluster, fmt.Sprint(pathPeer, "/", node))
+}
+
+// AnyName returns the URI that identifies a node of a cluster without its ID.
+func AnyName(domain, cluster string) *url.URL { return nameEndingIn(domain, cluster, pathPeer) }
+
+// OperatorName returns the URI that identifies an operator of a cluster.
+func OperatorName(domain, cluster string) *url.URL {
+	return nameEndingIn(domain, cluster, pathOperator)
+}
+
+func nameEndingIn(domain, cluster, last string) *url.URL {
 	return &url.URL{
 		Scheme: scheme, Host: domain,
 		Path:    "/" + product + "/" + cluster + "/" + last,
@@ -46,20 +58,12 @@ func Name(domain, cluster string, node codec.NodeID) *url.URL {
 	}
 }
 
-// AnyName returns the URI that identifies a node of a cluster without its ID.
-func AnyName(domain, cluster string) *url.URL {
-	return &url.URL{
-		Scheme: scheme, Host: domain,
-		Path:    "/" + product + "/" + cluster + "/" + pathPeer,
-		RawPath: "/" + product + "/" + url.PathEscape(cluster) + "/" + pathPeer,
-	}
-}
-
-// Party is the identity in a certificate: nodes, a client, or both.
+// Party is the identity in a certificate: nodes, a client, an operator, or several of these.
 type Party struct {
-	Nodes  []codec.NodeID
-	Any    bool // it may be any node: the certificate names only the cluster
-	Client bool
+	Nodes    []codec.NodeID
+	Any      bool // it may be any node: the certificate names only the cluster
+	Client   bool
+	Operator bool
 }
 
 // String names the nodes, for errors.
@@ -94,11 +98,11 @@ func clientOf(c *x509.Certificate) string {
 }
 
 // ownerOf returns the first cluster that a certificate names, and the node there, or 0 for a
-// client. Without any it returns "". A certificate for any node is good for node 1.
+// client or operator. Without any it returns "". A certificate for any node is good for node 1.
 func ownerOf(c *x509.Certificate) (cluster string, node codec.NodeID) {
 	for _, u := range c.URIs {
 		if cluster, _ := split(u); cluster != "" {
-			if p := PartyOf(c, cluster); p.Client {
+			if p := PartyOf(c, cluster); p.Speaks(0) {
 				return cluster, 0
 			} else if len(p.Nodes) > 0 {
 				return cluster, p.Nodes[0]
@@ -121,6 +125,8 @@ func PartyOf(c *x509.Certificate, cluster string) Party {
 		switch {
 		case len(rest) == 1 && rest[0] == pathClient:
 			p.Client = true
+		case len(rest) == 1 && rest[0] == pathOperator:
+			p.Operator = true
 		case len(rest) == 1 && rest[0] == pathPeer:
 			p.Any = true
 		case len(rest) == 2 && rest[0] == pathPeer:
@@ -134,13 +140,33 @@ func PartyOf(c *x509.Certificate, cluster string) Party {
 
 // Is reports whether the party has a role.
 func (p *Party) Is(role Role) bool {
-	return role != Peer && p.Client || role != Client && (p.Any || len(p.Nodes) > 0)
+	switch role {
+	case Peer:
+		return p.Any || len(p.Nodes) > 0
+	case Client:
+		return p.Client
+	}
+	return p.Is(Peer) || p.Client || p.Operator
 }
 
-// Speaks reports whether the party is that node, or a client if node is 0.
+// CheckOperator returns an error unless a verified certificate may operate a cluster. A node's may,
+// since its key gives access to all data anyway.
+func CheckOperator(c *x509.Certificate, cluster string) error {
+	// Only a program's own transport accepts a certificate without any of our names. It then has its
+	// own rules for who is an operator.
+	if named, _ := ownerOf(c); named == "" {
+		return nil
+	}
+	if p := PartyOf(c, cluster); p.Operator || p.Is(Peer) {
+		return nil
+	}
+	return fmt.Errorf("%s, want an operator's, with the URI %s", names(c), OperatorName("DOMAIN", cluster))
+}
+
+// Speaks reports whether the party is that node, or a client or operator if node is 0.
 func (p *Party) Speaks(node codec.NodeID) bool {
 	if node == 0 {
-		return p.Client
+		return p.Client || p.Operator
 	}
 	return p.Any || slices.Contains(p.Nodes, node)
 }
@@ -167,5 +193,6 @@ func wantedName(cluster string, node codec.NodeID) string {
 func wantedRole(cluster string, role Role) string {
 	client := wantedName(cluster, 0)
 	peer := strings.TrimSuffix(client, pathClient) + pathPeer + "/NODE"
-	return [roles]string{Peer: peer, Client: client, Anyone: client + " or " + peer}[role]
+	operator := strings.TrimSuffix(client, pathClient) + pathOperator
+	return [roles]string{Peer: peer, Client: client, Anyone: client + ", " + operator + " or " + peer}[role]
 }

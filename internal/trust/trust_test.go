@@ -431,13 +431,17 @@ func TestDocumentedCommands(t *testing.T) {
 	if !authority.IsCA || authority.KeyUsage != x509.KeyUsageCertSign || len(authority.URIs) != 1 || authority.URIs[0].Path != "" {
 		t.Errorf("the authority is no SPIFFE signing certificate: %v, key usage %v", authority.URIs, authority.KeyUsage)
 	}
-	for _, name := range []string{"node-1", "node-2", "node-3", "client", "node"} {
-		wantSVID(t, readCertificate(t, dir, name))
+	for _, name := range []string{"node-1", "node-2", "node-3", "client", "operator", "node"} {
+		leaf := readCertificate(t, dir, name)
+		wantSVID(t, leaf)
+		if err := CheckOperator(leaf, "prod"); (err == nil) == (name == "client") {
+			t.Errorf("%s as an operator: %v", name, err)
+		}
 	}
 	// curl and Prometheus verify a server in the usual way. A client must not pass for one.
 	roots := x509.NewCertPool()
 	roots.AddCert(authority)
-	for name, serves := range map[string]bool{"node-1": true, "node": true, "client": false} {
+	for name, serves := range map[string]bool{"node-1": true, "node": true, "client": false, "operator": false} {
 		for _, host := range []string{"10.0.0.1", "prod.example.org"} {
 			if _, err := readCertificate(t, dir, name).Verify(x509.VerifyOptions{Roots: roots, DNSName: host}); (err == nil) != serves {
 				t.Errorf("%s as the server %s: %v, want it accepted: %t", name, host, err, serves)
@@ -472,7 +476,8 @@ func wantSVID(t *testing.T, c *x509.Certificate) {
 
 func TestPartyHasItsRoles(t *testing.T) {
 	t.Parallel()
-	for p, want := range map[*Party][3]bool{{}: {}, {Client: true}: {false, true, true}, {Nodes: []codec.NodeID{3}}: {true, false, true}, {Any: true}: {true, false, true}} {
+	for p, want := range map[*Party][3]bool{{}: {}, {Client: true}: {false, true, true}, {Nodes: []codec.NodeID{3}}: {true, false, true}, {Any: true}: {true, false, true},
+		{Operator: true}: {false, false, true}} {
 		if got := [3]bool{p.Is(Peer), p.Is(Client), p.Is(Anyone)}; got != want {
 			t.Errorf("%+v is %v, want %v", p, got, want)
 		}
@@ -485,7 +490,7 @@ func TestOwnerOfACertificate(t *testing.T) {
 	for _, c := range []struct {
 		name *url.URL
 		node codec.NodeID
-	}{{Name("x", "a b", 3), 3}, {Name("x", "a b", 0), 0}, {AnyName("x", "a b"), 1}} {
+	}{{Name("x", "a b", 3), 3}, {Name("x", "a b", 0), 0}, {AnyName("x", "a b"), 1}, {OperatorName("x", "a b"), 0}} {
 		leaf := &x509.Certificate{URIs: []*url.URL{{Scheme: "https", Host: "x"}, c.name}}
 		cluster, node := ownerOf(leaf)
 		if p := PartyOf(leaf, cluster); cluster != "a b" || node != c.node || !p.Speaks(node) {
