@@ -80,8 +80,8 @@ func statusOf(class engine.Class) int {
 
 // writeJSON writes values, each on a line. It states the length of the answer, so that a client
 // notices missing lines, and has the whole answer before the handler returns. Otherwise a client
-// that waits for "100 Continue" would wait for the end of the answer, while [stream.drain] waits for
-// the body that this client never sends.
+// that waits for "100 Continue" would wait for the end of the answer, while [earlyAnswer.drain] waits
+// for the body that this client never sends.
 func writeJSON[T any](w http.ResponseWriter, code int, values ...T) {
 	var body bytes.Buffer
 	out := json.NewEncoder(&body)
