@@ -9,7 +9,7 @@
 //	mux.Handle("/ops/millrace/", http.StripPrefix("/ops", admin.New(node, admin.Config{}))) // millrace status --at 10.0.0.1:8001/ops
 //
 // Give each node the URL of its server as [engine.Config].MemberData, such as
-// http://10.0.0.1:8001/ops. The command then needs only one address to find all nodes, whatever
+// https://10.0.0.1:8001/ops. The command then needs only one address to find all nodes, whatever
 // their ports.
 //
 // A host with several groups serves them all. Requests then name a group, as in
@@ -24,7 +24,7 @@
 //
 // A bearer token: give the nodes and the command the same secret, of at least 16 bytes, in the
 // environment variable MILLRACE_TOKEN, or set [Config].Token. Plain HTTP shows the token to anyone
-// who can read the traffic.
+// who can read the traffic, so beyond loopback the command wants HTTPS or --insecure.
 //
 //	export MILLRACE_TOKEN=$(openssl rand -hex 16)
 //
@@ -73,6 +73,6 @@
 // passes through the logs of all nodes, so their disks need room for it. The timeouts of the
 // program's [http.Server] apply to neither request.
 //
-//	$ curl --oauth2-bearer "$MILLRACE_TOKEN" -d '{"add": [{"id": 4, "address": "10.0.0.4:7001"}]}' http://10.0.0.1:8001/millrace/v1/members
+//	$ echo "Authorization: Bearer $MILLRACE_TOKEN" | curl -H @- -d '{"add": [{"id": 4, "address": "10.0.0.4:7001"}]}' http://127.0.0.1:8001/millrace/v1/members
 //	{"group":1,"entry":12,"members":[{"id":1,"address":"10.0.0.1:7001","admin":"10.0.0.1:8001","role":"voter"}, ...
 package admin

@@ -21,7 +21,8 @@
 //	millrace delete-group --group ID    show which hosts have a group; --accept-loss deletes it on all of them
 //
 // All but status need a credential: the nodes' token, in the environment variable MILLRACE_TOKEN or
-// in --token-file, or an operator's certificate, in --cert.
+// in --token-file, or an operator's certificate, in --cert. Beyond loopback, the token needs TLS or
+// --insecure. --cert, --ca or https:// in --at turns on TLS for all addresses.
 //
 // The command finds the members by the URLs that they publish in [engine.Config].MemberData.
 // Without those, it assumes the same offset between the Raft port and the HTTP port on every node.
@@ -63,6 +64,7 @@
 //	3    recover would leave out data that may still exist
 //
 // Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a
-// running cluster, with request.go, token.go and limits.go. describe.go turns what the engine returns
-// about files into output, and text.go escapes it. stuck.go finds leaders that commit nothing.
+// running cluster, with request.go, network.go, token.go and limits.go. describe.go turns what the
+// engine returns about files into output, and text.go escapes it. stuck.go finds leaders that commit
+// nothing.
 package main

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/millrace/millrace/internal/trust"
 )
 
 // balancer behaves like nginx: it gives each request to the next node, drops trailers, and refuses
@@ -51,6 +54,26 @@ func TestBehindALoadBalancer(t *testing.T) {
 	c.wantState(2, state+" later")
 	millrace(t, 0, "restore", backup, "--at", c.balancer(1<<20, 1, 2))
 	c.wantState(2, state)
+}
+
+// TestProxyReplacesTheHostName: by default, nginx sends the name of its upstream.
+func TestProxyReplacesTheHostName(t *testing.T) {
+	t.Parallel()
+	node := startCluster(t, 1).nodes[1].web.Handler
+	proxy := fake(t, "", func(w http.ResponseWriter, r *http.Request) {
+		r.Host = "nodes"
+		node.ServeHTTP(w, r)
+	})
+	millrace(t, 0, "status", "--at", proxy)
+	for token, want := range map[trust.Token]string{"": "the token in MILLRACE_TOKEN", "not-the-token-of-these-tests": "check the token"} {
+		err := afar(proxy, func(ctx context.Context, c *cluster) error {
+			c.bearer.token = token
+			return c.statuses(ctx, proxy, new(budget)).err
+		}, "--at", proxy)
+		if says := fmt.Sprint(err); !strings.Contains(says, "Host header") || !strings.Contains(says, want) || strings.Contains(says, "--at") {
+			t.Errorf("with the token %q it says %q, want advice on the header, and %q", token, says, want)
+		}
+	}
 }
 
 // TestOwnAddressIsPreferred to one that may be a load balancer's.

@@ -60,7 +60,7 @@ func TestOnlyStuckLeadersAreMarked(t *testing.T) {
 				}
 				return s
 			})
-			c := cluster{at: []string{"127.0.0.1:1"}, scheme: "http", client: &http.Client{Transport: node}}
+			c := cluster{at: []string{"127.0.0.1:1"}, network: new(network), client: &http.Client{Transport: node}}
 			reports, err := c.reports(t.Context(), io.Discard, nil, false)
 			if err != nil {
 				t.Fatal(err)
@@ -89,7 +89,7 @@ func TestWatchStaysWithinTheTimeout(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			node := answering(func() admin.Status { return waitingLeader(1) })
-			c := cluster{at: []string{"127.0.0.1:1"}, scheme: "http", client: &http.Client{Transport: node}}
+			c := cluster{at: []string{"127.0.0.1:1"}, network: new(network), client: &http.Client{Transport: node}}
 			began := time.Now()
 			reports, err := c.reports(t.Context(), io.Discard, nil, false)
 			if err != nil {

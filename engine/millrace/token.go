@@ -17,11 +17,12 @@ import (
 //
 // The addresses of members are partly guesses, and so is the default of --at, so another program or
 // another cluster may listen there. Such an address gets the token only after it has named this
-// cluster.
+// cluster. Beyond loopback, it travels only over TLS, unless the user allows otherwise.
 type bearer struct {
-	file  string // set by --token-file
-	token trust.Token
-	named []string // the addresses that the user has chosen
+	file     string // set by --token-file
+	insecure bool   // set by --insecure
+	token    trust.Token
+	named    []string // the addresses that the user has chosen
 
 	mu         sync.Mutex        // nodes are asked concurrently
 	wanted     string            // the challenge of this cluster's nodes; "" until one has answered
@@ -32,7 +33,7 @@ type bearer struct {
 func (b *bearer) clone() bearer {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return bearer{file: b.file, token: b.token, named: b.named, wanted: b.wanted, challenges: maps.Clone(b.challenges)}
+	return bearer{file: b.file, insecure: b.insecure, token: b.token, named: b.named, wanted: b.wanted, challenges: maps.Clone(b.challenges)}
 }
 
 // load reads the token, if there is one.

@@ -21,7 +21,7 @@
 //
 //   - Only TLS 1.3 is used, and each side has a certificate by an authority that the other one
 //     trusts.
-//   - Only Open and Watch read files, so a hanging disk doesn't delay connections.
+//   - Credentials read files only in Open and Watch, so a hanging disk doesn't delay connections.
 //   - Invalid files are refused as a whole, with an error that names the file, the problem and the
 //     expected contents. The previous ones stay in use.
 //

@@ -165,17 +165,35 @@ func (s *Source) config(c *contents) (*tls.Config, error) {
 	if own, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(chain[0].PublicKey) {
 		return nil, fmt.Errorf("%s: it is the key of another certificate, want that of the first one in %s", about("Key", s.Key), brief.Path(s.Certificate))
 	}
-	authorities, err := certificates(c.authorities)
+	roots, err := poolOf(s.Authorities, c.authorities)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w, want the certificates of the trusted authorities as PEM", about("Authorities", s.Authorities), err)
-	}
-	roots := x509.NewCertPool()
-	for _, a := range authorities {
-		roots.AddCert(a)
+		return nil, err
 	}
 	own := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
 	for _, link := range chain {
 		own.Certificate = append(own.Certificate, link.Raw)
 	}
 	return &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: roots, ClientCAs: roots}, nil
+}
+
+// ReadAuthorities reads a file as [Source].Authorities, for a side that has no certificate.
+func ReadAuthorities(path string) (*x509.CertPool, error) {
+	data, err := readFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w, want a PEM file in UTF-8", about("Authorities", path), err)
+	}
+	return poolOf(path, data)
+}
+
+// poolOf returns the authorities in the contents of a file.
+func poolOf(path string, data []byte) (*x509.CertPool, error) {
+	authorities, err := certificates(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w, want the certificates of the trusted authorities as PEM", about("Authorities", path), err)
+	}
+	roots := x509.NewCertPool()
+	for _, a := range authorities {
+		roots.AddCert(a)
+	}
+	return roots, nil
 }
