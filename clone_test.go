@@ -1,8 +1,10 @@
 package millrace
 
 import (
+	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -40,5 +42,55 @@ func TestCloneOnWindows(t *testing.T) {
 			t.Errorf("%s and %s differ only in letter case", other, path)
 		}
 		spellings[strings.ToLower(path)] = path
+	}
+}
+
+// TestSecretsStayOutOfGit: the manual's commands leave these keys, tokens and data in a clone.
+func TestSecretsStayOutOfGit(t *testing.T) {
+	if err := exec.Command("git", "ls-files", "--error-unmatch", "go.mod").Run(); err != nil {
+		t.Skipf("not a clone: %v", err)
+	}
+	left := []string{
+		"kv-certificates/authority.key", "examples/kubernetes/kv-certificates/node.pem", "authority.key", "operator.key",
+		"backup/a.tar", "before-restore-1/state", "shards-backup-2/state", "kv-data-before-kv2/1/wal", "kv-3-full/wal",
+	}
+	tokenFile := regexp.MustCompile(`> (\S+\.token)`)
+	for _, page := range pages(t) {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range tokenFile.FindAllStringSubmatch(string(text), -1) {
+			left = append(left, found[1])
+		}
+	}
+	for _, file := range left {
+		if err := exec.Command("git", "check-ignore", "-q", file).Run(); err != nil {
+			t.Errorf("git add -A would take %s: %v", file, err)
+		}
+	}
+}
+
+// TestImagesLeaveOutWhatGitDoes, since examples/kubernetes copies the whole clone into its build.
+func TestImagesLeaveOutWhatGitDoes(t *testing.T) {
+	rules := func(file string) []string {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return slices.DeleteFunc(strings.Split(string(text), "\n"), func(line string) bool { return line == "" || line[0] == '#' })
+	}
+	docker := rules(".dockerignore")
+	for _, dir := range []string{"", "examples/ledger/"} {
+		for _, rule := range rules(dir + ".gitignore") {
+			// Unlike Git, Docker matches a plain name only at the root.
+			want, anchored := strings.CutPrefix(strings.TrimSuffix(rule, "/"), "/")
+			if !anchored {
+				want = "**/" + want
+			}
+			if !slices.Contains(docker, dir+want) {
+				t.Errorf("%s.gitignore has %s, want %s in .dockerignore", dir, rule, dir+want)
+			}
+		}
 	}
 }

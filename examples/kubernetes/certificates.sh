@@ -19,6 +19,7 @@ if [ ! -e kv-certificates/authority.pem ]; then
 fi
 mkdir -p kv-certificates
 cd kv-certificates
+echo '*' >.gitignore # in whichever repository this runs
 
 certify() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "$@"; }
 

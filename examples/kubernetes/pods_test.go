@@ -380,6 +380,18 @@ func TestOperation(t *testing.T) {
 	}
 }
 
+func TestKeysStayOutOfAnyRepository(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip(err)
+	}
+	git := exec.Command("sh", "-c", "git init -q && git status --porcelain kv-certificates")
+	git.Dir = newPods(t).dir
+	if out, err := git.Output(); err != nil || len(out) > 0 {
+		t.Errorf("git would add %q: %v", out, err)
+	}
+}
+
 func TestAuthorityIsNotReplacedByMistake(t *testing.T) {
 	t.Parallel()
 	p := newPods(t)

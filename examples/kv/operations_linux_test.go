@@ -108,7 +108,8 @@ func TestOperationsPage(t *testing.T) {
 			"$[ $(./kv get -nodes 127.0.0.1:8003 color) = blue ]"},
 		"replace":   {start, ready, "Replace a node", "$./kv get -nodes 127.0.0.1:8004 color"},
 		"bad entry": {start, ready, "$./kv put color blue", "An entry that stops every node", "$start 1; ./kv get -nodes 127.0.0.1:8001 color"},
-		"upgrade": {start, ready, "Rolling restart and upgrade", "Back up", "$./kv put color red", "Restore into the cluster", "$[ $(./kv get color) = green ]",
+		"upgrade": {start, ready, "Rolling restart and upgrade", "$umask 022", "Back up", "$[ $(stat -c %a $backup.tar) = 600 ]",
+			"$./kv put color red", "Restore into the cluster", "$[ $(./kv get color) = green ]",
 			"Restore into a new cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
