@@ -68,7 +68,8 @@ func TestProxyReplacesTheHostName(t *testing.T) {
 	for token, want := range map[trust.Token]string{"": "the token in MILLRACE_TOKEN", "not-the-token-of-these-tests": "check the token"} {
 		err := afar(proxy, func(ctx context.Context, c *cluster) error {
 			c.bearer.token = token
-			return c.statuses(ctx, proxy, new(budget)).err
+			_, err := c.surveyAll(ctx)
+			return err
 		}, "--at", proxy)
 		if says := fmt.Sprint(err); !strings.Contains(says, "Host header") || !strings.Contains(says, want) || strings.Contains(says, "--at") {
 			t.Errorf("with the token %q it says %q, want advice on the header, and %q", token, says, want)
