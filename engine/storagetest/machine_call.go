@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
-	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -102,7 +101,7 @@ func (s *machineRun) writeTo(source contract.SnapshotSource, w io.Writer) (int64
 // writer returns what a source writes to in order to reach w.
 func (s *machineRun) writer(w io.Writer) io.Writer {
 	if s.resetsBuffer {
-		return snapshots.Private{Writer: w}
+		return pipeline.Private{Writer: w}
 	}
 	return w
 }
@@ -113,7 +112,7 @@ func (l *instance) probeWriter() {
 	l.s.Helper()
 	source := l.capture()
 	_, err := l.s.writeTo(source, io.Discard)
-	l.s.resetsBuffer = errors.Is(err, snapshots.ErrBufferReset)
+	l.s.resetsBuffer = errors.Is(err, pipeline.ErrBufferReset)
 	_ = l.s.closeSource(source)
 }
 

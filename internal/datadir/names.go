@@ -40,7 +40,7 @@ var (
 	claim        = whole(ClaimPrefix + `[0-9a-f]{32}`)
 	groupFolder  = whole(group)
 	snapshotFile = whole(snapshot + `(\.\d+\.broken)?|` + transfer)
-	initialFile  = whole(group + `\.initial(\.TEMP)?`)
+	initialFile  = whole(group + `\.initial`)
 	snapshotTemp = whole(`(` + number + `|own|restore)\.TEMP`)
 )
 
@@ -87,5 +87,5 @@ const PastSuffix = ".past"
 // InitialSuffix is the same for the file with the state of the group's first start.
 const InitialSuffix = ".initial"
 
-// IsInitial reports whether a file has such a name, or is an unfinished one.
+// IsInitial reports whether a file has such a name.
 func IsInitial(name string) bool { return initialFile.MatchString(name) }

@@ -24,6 +24,7 @@ var formats = map[string][]string{
 	"session entry":             {"internal/session/entry.go: EntryVersion"},
 	"restore entry":             {"engine/internal/snapshots/entry.go: entryVersion"},
 	"snapshot":                  {"wal/snapshot/format.go: formatVersion"},
+	"initial state":             {"wal/snapshot/initial.go: initialVersion"},
 	"snapshot digests":          {"wal/snapshot/past.go: pastVersion"},
 	"applied sessions":          {"pipeline/sessions.go: sessionsVersion", "pipeline/sessions.go: sessionsVersion2"},
 	"table of sessions":         {"internal/session/encode.go: TableVersion", "internal/session/encode.go: TableVersion2"},

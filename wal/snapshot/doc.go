@@ -61,5 +61,5 @@
 //
 // format.go has the layout, walk.go verifies a file element by element. Then names.go, store.go,
 // unfinished.go, writer.go, reader.go, receiver.go with resume.go, draft.go, free.go, closed.go,
-// export.go, past.go.
+// export.go, past.go, initial.go.
 package snapshot

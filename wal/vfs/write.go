@@ -5,9 +5,6 @@ import (
 	"os"
 )
 
-// TempSuffix ends the name of a file that [ReplaceFile] has not finished.
-const TempSuffix = ".TEMP"
-
 // WriteFile writes a whole file that only its owner can read. It makes the content durable, but not
 // the name.
 func WriteFile(fsys FS, name string, b []byte) error {
@@ -25,8 +22,8 @@ func WriteFile(fsys FS, name string, b []byte) error {
 // new one stays once the directory is synced.
 func ReplaceFile(fsys FS, name string, b []byte) error {
 	// Without the sync in WriteFile, the rename could reach the disk before the content.
-	if err := WriteFile(fsys, name+TempSuffix, b); err != nil {
+	if err := WriteFile(fsys, name+tempSuffix, b); err != nil {
 		return err
 	}
-	return fsys.Rename(name+TempSuffix, name)
+	return fsys.Rename(name+tempSuffix, name)
 }

@@ -30,13 +30,20 @@ func (l *Loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 			return running
 		},
 		Wake: l.box.Call, Now: time.Now, Tell: l.report,
-		Logger: l.Logs.Snapshots, HeadStart: snapshotHeadStart,
+		Logger: l.Logs.Snapshots,
+		RunAhead: func(limit time.Duration, job func(reached func())) bool {
+			reached := make(chan struct{})
+			// Goroutine: writes a captured state; awaited by Close.
+			jobs.Go(func() { job(func() { close(reached) }) })
+			select {
+			case <-reached:
+				return true
+			case <-time.After(limit):
+				return false
+			}
+		},
 	}
 }
-
-// snapshotHeadStart outlasts the delays of a busy machine. Writes pause that long for each snapshot
-// whose source prepares the whole state before it writes.
-const snapshotHeadStart = 20 * time.Millisecond
 
 // snapshotYieldInterval is how long the writer of a snapshot runs before it lets other
 // goroutines run. Without a rate limit it would keep its processor for Go's whole time slice,

@@ -129,15 +129,15 @@ func (t *Target) mustBeEmpty(fsys vfs.FS) error {
 }
 
 func (t *Target) writeFirstSnapshot(s *State, base codec.LogBase) error {
-	var states snapshots.StateWriter
+	var states pipeline.StateWriter
 	err := t.writeState(&states, s, base)
-	if errors.Is(err, snapshots.ErrBufferReset) {
+	if errors.Is(err, pipeline.ErrBufferReset) {
 		err = t.writeState(&states, s, base)
 	}
 	return err
 }
 
-func (t *Target) writeState(states *snapshots.StateWriter, s *State, base codec.LogBase) (err error) {
+func (t *Target) writeState(states *pipeline.StateWriter, s *State, base codec.LogBase) (err error) {
 	source, err := pipeline.AskSnapshot(s.Machine, s.At)
 	if err != nil {
 		return err

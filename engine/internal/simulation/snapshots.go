@@ -91,7 +91,8 @@ func (n *node) snapshotConfig() snapshots.Config {
 	sendRate, writeRate := n.s.snapshotRates()
 	cfg := snapshots.Config{
 		Node: n.id, Cluster: clusterID, Group: n.s.id, Witness: n.witness,
-		Policy: snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
+		NoInitial: h.snapshotEvery == math.MaxInt64,
+		Policy:    snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
 		Kept: snapshotsKept, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
 		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout,
 		KeepsForMembers: n.keepsForMembers(), LogRoom: n.logRoom,

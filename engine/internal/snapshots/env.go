@@ -31,9 +31,9 @@ type Env struct {
 	// Tell receives each notice. Logger must not be nil.
 	Tell   func(event.Notice)
 	Logger *slog.Logger
-	// HeadStart is how long the applier waits for the job that writes a captured state to begin. It
-	// is 0 if jobs can't run meanwhile.
-	HeadStart time.Duration
+	// RunAhead is like Run, but waits until the job has called reached, for at most limit. It reports
+	// whether the job has. It is nil if no job can run while its caller waits.
+	RunAhead func(limit time.Duration, job func(reached func())) bool
 	// Meters have timers of their own, so a simulation leaves them zero.
 	Meters Meters
 }

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
@@ -24,6 +26,9 @@ import (
 
 // initialBytesMax bounds a state that is read back. A larger one is rarely empty.
 const initialBytesMax = 1 << 20
+
+// initialWaitMax bounds the wait for it, since a source may wait for something that follows Apply.
+const initialWaitMax = time.Second
 
 // initialWritesMax is how many groups of a host save their initial state at once. Their syncs share
 // the work of the file system, but each takes a thread.
@@ -65,11 +70,20 @@ func (g *Group) prepare(sm contract.Snapshotter, fromSnapshot bool) {
 // readBack lets a state machine restore its own state, and returns that. whole is false if it wrote
 // none, or too much. The error stops the node.
 func (g *Group) readBack(sm contract.Snapshotter) (state []byte, whole bool, err error) {
-	state, err = g.writeSmall(sm)
-	if errors.Is(err, ErrBufferReset) {
-		state, err = g.writeSmall(sm)
+	// Most groups of a host begin alike, and one of them can answer for all.
+	if known := g.limits.readBack.Load(); known != nil && known.machine == g.machine {
+		if state, err = g.writeSmall(sm, g.states.Glance); err == nil && bytes.Equal(state, known.state) {
+			return known.state, true, nil
+		}
 	}
-	if failed, ok := errors.AsType[*contract.StateMachineError](err); ok && failed.Stack != "" && failed.Call == "Snapshot" {
+	write := func(source contract.SnapshotSource, to io.Writer) error { return g.states.Write(source, 0, to) }
+	if !panicked(err) {
+		state, err = g.writeSmall(sm, write)
+	}
+	if errors.Is(err, pipeline.ErrBufferReset) {
+		state, err = g.writeSmall(sm, write)
+	}
+	if panicked(err) {
 		return nil, false, err // after a panic it may still hold a lock
 	}
 	if err != nil {
@@ -79,18 +93,40 @@ func (g *Group) readBack(sm contract.Snapshotter) (state []byte, whole bool, err
 		return nil, false, fmt.Errorf("%s can't restore the snapshot that it has just written; want it to close each compressor, "+
 			"to flush each buffer, and to accept an empty state: %w", g.machine, err)
 	}
+	if g.cfg.Limits != nil {
+		g.limits.readBack.Store(&readState{g.machine, state})
+	}
 	return state, true, nil
 }
 
+// readState is a state that a state machine of some type has read back.
+type readState struct {
+	machine string
+	state   []byte
+}
+
+func panicked(err error) bool {
+	failed, ok := errors.AsType[*contract.StateMachineError](err)
+	return ok && failed.Stack != "" && failed.Call == "Snapshot"
+}
+
 // writeSmall returns the current state, unless that exceeds initialBytesMax.
-func (g *Group) writeSmall(sm contract.Snapshotter) ([]byte, error) {
+func (g *Group) writeSmall(sm contract.Snapshotter, write func(contract.SnapshotSource, io.Writer) error) ([]byte, error) {
 	source, err := pipeline.AskSnapshot(sm, 0)
 	if err != nil {
 		return nil, err
 	}
 	var state smallState
-	err = g.states.Write(source, 0, &state)
-	return state, cmp.Or(err, pipeline.Guard("Close", 0, 0, source.Close))
+	job := func(done func()) {
+		defer done()
+		err = cmp.Or(write(source, &state), pipeline.Guard("Close", 0, 0, source.Close))
+	}
+	if g.env.RunAhead == nil {
+		job(func() {})
+	} else if !g.env.RunAhead(initialWaitMax, job) {
+		return nil, errors.New("the source takes too long")
+	}
+	return state, err
 }
 
 // smallState is a buffer of at most initialBytesMax.
@@ -107,15 +143,16 @@ func (s *smallState) Write(p []byte) (int, error) {
 // saveInitial makes the initial state durable. The first command may change files of the state
 // machine, so it waits for that.
 func (g *Group) saveInitial(name string, state []byte) error {
-	select {
-	case g.limits.initialWrites <- struct{}{}:
-		defer func() { <-g.limits.initialWrites }()
-	case <-g.ending.Done():
-		// The node closes, but may still apply entries, so the state is needed all the same.
-	}
-	err := vfs.MkdirAll(g.cfg.FS, g.cfg.Dir, 0o700)
-	if err == nil {
-		err = vfs.ReplaceFile(g.cfg.FS, name, snapshot.AppendInitial(nil, g.cfg.Cluster, state))
+	// A node that closes gets no slot. It may still apply entries, and so needs the state all the same.
+	ticket, _ := g.limits.initial.Wait(g.ending)
+	defer ticket.End()
+	// A crash may tear the file, but only while the state machine still has that state.
+	file := snapshot.AppendInitial(nil, g.cfg.Cluster, state)
+	err := vfs.WriteFile(g.cfg.FS, name, file)
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = vfs.MkdirAll(g.cfg.FS, g.cfg.Dir, 0o700); err == nil {
+			err = vfs.WriteFile(g.cfg.FS, name, file)
+		}
 	}
 	if err == nil {
 		err = g.cfg.FS.SyncDir(g.cfg.Dir)

@@ -27,9 +27,10 @@ type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
 	readRate, freeRate            *rate.Limiter
-	awaitedRate                   *rate.Limiter  // for writing at the rate of sending
-	pace                          *shipment.Pace // for the default rates
-	initialWrites                 chan struct{}  // has an element for each initial state that is being saved
+	awaitedRate                   *rate.Limiter             // for writing at the rate of sending
+	pace                          *shipment.Pace            // for the default rates
+	initial                       *slots.Slots              // for saving initial states
+	readBack                      atomic.Pointer[readState] // the newest one
 	// outgrown counts the groups whose log outgrows a snapshot. While there is one, writing has no
 	// rate limit.
 	outgrown atomic.Int32
@@ -49,8 +50,6 @@ func NewLimits(c *Config) *Limits {
 		readRate:    shipment.NewLimit(c.ReadRate, c.ChunkBytes),
 		freeRate:    rate.NewLimiter(rate.Inf, c.FreeStepBytes),
 		pace:        shipment.NewPace(c.ChunkBytes),
-
-		initialWrites: make(chan struct{}, initialWritesMax),
 	}
 	if c.WriteRate >= 0 {
 		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateLimited), c.FreeStepBytes)))
@@ -71,6 +70,7 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 	l := NewLimits(c)
 	l.Write = share(HostSlots, c.WriteRate)
 	l.Restore = share(HostSlots, c.ReadRate)
+	l.initial = share(initialWritesMax, 0)
 	l.Receive = share(HostSlots, 0)
 	l.Send = share(c.SentMax, c.SendRate)
 	return l

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 
 	"github.com/millrace/millrace/internal/datadir"
-	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Remove durably deletes the snapshots of a group that was removed from the log, their log digests,
@@ -19,7 +18,7 @@ func (c *Config) Remove() error {
 		return nil
 	}
 	removed := false
-	for _, suffix := range []string{datadir.PastSuffix, datadir.InitialSuffix, datadir.InitialSuffix + vfs.TempSuffix} {
+	for _, suffix := range []string{datadir.PastSuffix, datadir.InitialSuffix} {
 		err := c.FS.Remove(dir + suffix)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w: %w", ErrKept, err)

@@ -21,9 +21,9 @@ import (
 	"github.com/millrace/millrace/engine/storagetest"
 )
 
-// journal has a line for each command, so any part of its snapshot passes for a whole one. Its hooks
+// notebook has a line for each command, so any part of its snapshot passes for a whole one. Its hooks
 // replace how it writes and reads.
-type journal struct {
+type notebook struct {
 	mu     sync.Mutex
 	text   string
 	write  func(w io.Writer, text string) error
@@ -31,42 +31,42 @@ type journal struct {
 	loaded atomic.Pointer[func()] // called once, after the next Restore
 }
 
-func (j *journal) state() string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.text
+func (n *notebook) state() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.text
 }
 
-func (j *journal) Apply(entries []engine.Entry, _ []engine.Result) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (n *notebook) Apply(entries []engine.Entry, _ []engine.Result) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	for _, e := range entries {
-		j.text += string(e.Data) + "\n"
+		n.text += string(e.Data) + "\n"
 	}
 	return nil
 }
 
-func (j *journal) Snapshot() (engine.SnapshotSource, error) {
-	text := j.state()
+func (n *notebook) Snapshot() (engine.SnapshotSource, error) {
+	text := n.state()
 	return engine.SnapshotFunc(func(w io.Writer) error {
-		if j.write != nil {
-			return j.write(w, text)
+		if n.write != nil {
+			return n.write(w, text)
 		}
 		return testbed.Err(io.WriteString(w, text))
 	}), nil
 }
 
-func (j *journal) Restore(r io.Reader) (err error) {
-	if j.read != nil {
-		if r, err = j.read(r); err != nil {
+func (n *notebook) Restore(r io.Reader) (err error) {
+	if n.read != nil {
+		if r, err = n.read(r); err != nil {
 			return err
 		}
 	}
 	text, err := io.ReadAll(r)
-	j.mu.Lock()
-	j.text = string(text)
-	j.mu.Unlock()
-	if loaded := j.loaded.Swap(nil); loaded != nil {
+	n.mu.Lock()
+	n.text = string(text)
+	n.mu.Unlock()
+	if loaded := n.loaded.Swap(nil); loaded != nil {
 		(*loaded)()
 	}
 	return err
@@ -74,8 +74,8 @@ func (j *journal) Restore(r io.Reader) (err error) {
 
 func unzip(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) }
 
-// openJournal opens a node, and waits for its state.
-func openJournal(t *testing.T, dir string, sm engine.StateMachine) *engine.Raft {
+// openNotebook opens a node, and waits for its state.
+func openNotebook(t *testing.T, dir string, sm engine.StateMachine) *engine.Raft {
 	t.Helper()
 	node := testbed.OpenAloneIn(t, dir, sm, func(cfg *engine.Config) { cfg.LeaseReads = true })
 	if _, err := node.EnsureLinearizable(t.Context()); err != nil {
@@ -106,7 +106,7 @@ func TestMachineThatCannotReadItsSnapshotStopsAtItsStart(t *testing.T) {
 	t.Parallel()
 	unclosed := func(w io.Writer, text string) error { return testbed.Err(io.WriteString(gzip.NewWriter(w), text)) }
 	used := t.TempDir()
-	node := openJournal(t, used, new(journal))
+	node := openNotebook(t, used, new(notebook))
 	testbed.Put(t, node, []byte("a"))
 	if _, err := node.Trigger().Snapshot(t.Context()); err != nil {
 		t.Fatal(err)
@@ -114,13 +114,13 @@ func TestMachineThatCannotReadItsSnapshotStopsAtItsStart(t *testing.T) {
 	closeNode(t, node)
 
 	for name, dir := range map[string]string{"a new node": t.TempDir(), "a new release": used} {
-		err := stopsAtStart(t, dir, &journal{write: unclosed, read: unzip})
+		err := stopsAtStart(t, dir, &notebook{write: unclosed, read: unzip})
 		if !errors.As(err, new(*engine.StateMachineError)) || !strings.Contains(err.Error(), "close each compressor") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	back := new(journal)
-	if openJournal(t, used, back); back.state() != "a\n" {
+	back := new(notebook)
+	if openNotebook(t, used, back); back.state() != "a\n" {
 		t.Errorf("the earlier release has %q", back.state())
 	}
 }
@@ -128,9 +128,9 @@ func TestMachineThatCannotReadItsSnapshotStopsAtItsStart(t *testing.T) {
 func TestStartsFromItsInitialState(t *testing.T) {
 	t.Parallel()
 	for name, seed := range map[string]string{"empty": "", "seeded": "seed\n", "too large to keep": strings.Repeat("seed\n", 1<<18)} {
-		dir, same := t.TempDir(), &journal{text: seed}
+		dir, same := t.TempDir(), &notebook{text: seed}
 		for n := 1; n <= 3; n++ {
-			node := openJournal(t, dir, same)
+			node := openNotebook(t, dir, same)
 			testbed.Put(t, node, []byte("a"))
 			if got, want := same.state(), seed+strings.Repeat("a\n", n); got != want {
 				t.Fatalf("%s: start %d ends with %q", name, n, strings.TrimPrefix(got, seed))
@@ -145,16 +145,43 @@ func TestStartsFromItsInitialState(t *testing.T) {
 	}
 }
 
+func TestGroupsOfAHostStartFromTheirOwnInitialStates(t *testing.T) {
+	t.Parallel()
+	cfg := engine.HostConfig{Config: testbed.PlaceAlone(t, engine.Config{NodeID: 1, ClusterID: "sole", Dir: t.TempDir(), Listen: "127.0.0.1:0"})}
+	host, err := engine.OpenHost(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer host.Close()
+	for i, seed := range []string{"", "", "seed\n", ""} {
+		same := &notebook{text: seed}
+		for n := 1; n <= 2; n++ {
+			node, err := host.Open(engine.GroupID(i+1), engine.GroupConfig{}, same)
+			if err == nil && n == 1 {
+				err = node.Initialize(t.Context(), engine.NewMembership(engine.Node{ID: 1, Address: node.Addr()}))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			testbed.Until(t, "the group to be ready", func() bool { return node.Ready(t.Context()) == nil })
+			testbed.Put(t, node, []byte("a"))
+			if closeNode(t, node); same.state() != seed+strings.Repeat("a\n", n) {
+				t.Errorf("start %d of group %d ends with %q", n, i+1, same.state())
+			}
+		}
+	}
+}
+
 func TestInitialStateThatCannotBeUsed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "snapshot", "1.initial")
-	node := openJournal(t, dir, new(journal))
+	node := openNotebook(t, dir, new(notebook))
 	testbed.Put(t, node, []byte("a"))
 	closeNode(t, node)
 
-	zipped := func() *journal {
-		return &journal{read: unzip, write: func(w io.Writer, text string) error {
+	zipped := func() *notebook {
+		return &notebook{read: unzip, write: func(w io.Writer, text string) error {
 			zip := gzip.NewWriter(w)
 			return errors.Join(testbed.Err(io.WriteString(zip, text)), zip.Close())
 		}}
@@ -171,29 +198,30 @@ func TestInitialStateThatCannotBeUsed(t *testing.T) {
 		}
 		same := zipped()
 		for range 2 {
-			if closeNode(t, openJournal(t, dir, same)); same.state() != "a\n" {
+			if closeNode(t, openNotebook(t, dir, same)); same.state() != "a\n" {
 				t.Fatalf("the state is %q", same.state())
 			}
 		}
 	}
 }
 
-// uncopied is a journal whose source locks the state instead of copying it.
+// uncopied is a notebook whose source locks the state instead of copying it.
 type uncopied struct {
-	journal
+	notebook
 	// late counts the sources that began after a later Apply.
 	late, applies atomic.Int64
+	delay         func() // before a source takes the lock
 }
 
 func (u *uncopied) Apply(entries []engine.Entry, results []engine.Result) error {
 	u.applies.Add(1)
-	return u.journal.Apply(entries, results)
+	return u.notebook.Apply(entries, results)
 }
 
 func (u *uncopied) Snapshot() (engine.SnapshotSource, error) {
 	applies := u.applies.Load()
 	return engine.SnapshotFunc(func(w io.Writer) error {
-		time.Sleep(time.Millisecond)
+		u.delay()
 		if u.applies.Load() != applies {
 			u.late.Add(1)
 		}
@@ -204,8 +232,8 @@ func (u *uncopied) Snapshot() (engine.SnapshotSource, error) {
 func TestSnapshotBeginsBeforeTheNextApply(t *testing.T) {
 	t.Parallel()
 	testbed.Virtually(t, func(t *testing.T) {
-		sm := new(uncopied)
-		node := openJournal(t, t.TempDir(), sm)
+		sm := &uncopied{delay: func() { time.Sleep(time.Millisecond) }}
+		node := openNotebook(t, t.TempDir(), sm)
 		for range 5 {
 			var both sync.WaitGroup
 			both.Go(func() {
@@ -227,8 +255,8 @@ func TestSnapshotBeginsBeforeTheNextApply(t *testing.T) {
 
 func TestSnapshotMayResetItsBuffer(t *testing.T) {
 	t.Parallel()
-	resetting := func(whenEmpty bool) *journal {
-		return &journal{
+	resetting := func(whenEmpty bool) *notebook {
+		return &notebook{
 			write: func(w io.Writer, text string) error {
 				buffer := bufio.NewWriter(w)
 				if text == "" && !whenEmpty {
@@ -249,14 +277,14 @@ func TestSnapshotMayResetItsBuffer(t *testing.T) {
 	}
 	for _, whenEmpty := range []bool{true, false} {
 		dir := t.TempDir()
-		node := openJournal(t, dir, resetting(whenEmpty))
+		node := openNotebook(t, dir, resetting(whenEmpty))
 		testbed.Put(t, node, []byte("a"))
 		if _, err := node.Trigger().Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		closeNode(t, node)
 		again := resetting(whenEmpty)
-		if openJournal(t, dir, again); again.state() != "a\n" {
+		if openNotebook(t, dir, again); again.state() != "a\n" {
 			t.Errorf("the state is %q", again.state())
 		}
 	}
@@ -265,15 +293,15 @@ func TestSnapshotMayResetItsBuffer(t *testing.T) {
 			return storagetest.MachinePlace{Open: func() (engine.StateMachine, error) { return resetting(true), nil }}
 		},
 		Command: func(i int) []byte { return fmt.Append(nil, i%10) },
-		State:   func(m engine.StateMachine) (string, error) { return m.(*journal).state(), nil },
+		State:   func(m engine.StateMachine) (string, error) { return m.(*notebook).state(), nil },
 	})
 }
 
 func TestRestoreIsRepeatedWithTheSameReader(t *testing.T) {
 	t.Parallel()
 	const backup = "a\nb\n"
-	sm := &journal{text: backup}
-	node := openJournal(t, t.TempDir(), sm)
+	sm := &notebook{text: backup}
+	node := openNotebook(t, t.TempDir(), sm)
 	dir := filepath.Join(t.TempDir(), "export")
 	if _, err := node.Export(t.Context(), dir); err != nil {
 		t.Fatal(err)
@@ -321,7 +349,7 @@ func TestRestoreIsRepeatedWithTheSameReader(t *testing.T) {
 func TestImportIsRepeatedWithTheSameReaders(t *testing.T) {
 	t.Parallel()
 	cfg := engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "sole", Dir: t.TempDir(), Listen: "127.0.0.1:0"}}
-	first, second := new(journal), &journal{read: unzip}
+	first, second := new(notebook), &notebook{read: unzip}
 	states := []engine.GroupState{
 		{Group: 1, StateMachine: first, State: strings.NewReader("a\n"), At: 1},
 		{Group: 2, StateMachine: second, State: bytes.NewBufferString("not compressed at all\n"), At: 1},
@@ -338,8 +366,8 @@ func TestImportIsRepeatedWithTheSameReaders(t *testing.T) {
 func TestReadsDoNotSeeAStateThatIsValidated(t *testing.T) {
 	t.Parallel()
 	testbed.Virtually(t, func(t *testing.T) {
-		sm := new(journal)
-		node := openJournal(t, t.TempDir(), sm)
+		sm := new(notebook)
+		node := openNotebook(t, t.TempDir(), sm)
 		testbed.Put(t, node, []byte("own"))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -29,7 +29,7 @@ func (a answering) Apply(entries []engine.Entry, results []engine.Result) error 
 
 func TestWaitForAWriteInvitesNoSecondOne(t *testing.T) {
 	t.Parallel()
-	node := testbed.OpenAlone(t, testbed.NewRegister(), nil)
+	node := testbed.OpenAlone(t, testbed.NewRegister(), func(*engine.Config) {})
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for name, err := range map[string]error{
@@ -93,7 +93,7 @@ func TestApplyThatCallsItsNodeIsReported(t *testing.T) {
 func TestSharedResultIsCopiedForEachCallerInTurn(t *testing.T) {
 	const commands = 1024
 	document := bytes.Repeat([]byte("d"), 256<<10)
-	node := testbed.OpenAlone(t, answering(func([]byte) []byte { return document }), nil)
+	node := testbed.OpenAlone(t, answering(func([]byte) []byte { return document }), func(*engine.Config) {})
 	heap := func() int {
 		var m runtime.MemStats
 		runtime.GC()
@@ -125,7 +125,7 @@ func TestSharedResultIsCopiedForEachCallerInTurn(t *testing.T) {
 
 func TestSmallResultKeepsLittleMemory(t *testing.T) {
 	t.Parallel()
-	node := testbed.OpenAlone(t, answering(func([]byte) []byte { return []byte("8 bytes.") }), nil)
+	node := testbed.OpenAlone(t, answering(func([]byte) []byte { return []byte("8 bytes.") }), func(*engine.Config) {})
 	results, err := node.ProposeBatch(t.Context(), make([][]byte, 256))
 	if err != nil {
 		t.Fatal(err)

@@ -77,8 +77,8 @@ var outOfReach = []bugList{
 		every_winner_waits_longer slow_winner_steps_down
 		transfer_before_backlog transfer_incomplete transfer_stops_proposals window_ignored`},
 	{"Its faults end, and its transport reports no connections.", `
-		lasting_candidate_renews_timeout lasting_leader_always_returns lasting_longer_log_renews_turn lasting_start_waits_for_ever
-		start_outruns_connected_voter`},
+		lasting_candidate_renews_timeout lasting_longer_log_renews_turn lasting_start_waits_for_ever
+		leader_always_returns start_outruns_connected_voter`},
 	{"It has no other clusters, emptied disks, or groups that leave a host.", `
 		groups_returned_as_rolled_back learner_awaits_all_reports removed_by_strangers stranger_heard_early`},
 	{"Its nodes have the same settings, and never learn that a peer's process has ended.", `

@@ -1,4 +1,4 @@
-package snapshots
+package pipeline
 
 import (
 	"bufio"
@@ -10,14 +10,27 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
-	"github.com/millrace/millrace/pipeline"
 )
 
 // stateBufferBytes is the size of the buffer that a source writes to. It is small, since a source
 // may hold a lock while a flush waits for the write rate.
 const stateBufferBytes = 32 << 10
 
-// ErrBufferReset is the error of a source that has taken the buffer of [WriteFlushed] for its own,
+// glanceBufferBytes is that of [StateWriter.Glance]. The size is odd, so that [WriteFunc] can tell it.
+const glanceBufferBytes = 16<<10 + 1
+
+// WriteFunc calls a function that writes a state, and returns the number of bytes.
+func WriteFunc(w io.Writer, write func(io.Writer) error) (int64, error) {
+	// No count of the function's own could show a buffer that it did not flush. So this one is large
+	// enough for bufio to use it in place of any usual one.
+	size := 1 << 20
+	if buffer, ok := w.(*bufio.Writer); ok && buffer.Size() == glanceBufferBytes {
+		size = glanceBufferBytes
+	}
+	return writeFlushed(w, size, write)
+}
+
+// ErrBufferReset is the error of a source that has taken the buffer of [writeFlushed] for its own,
 // and pointed it at another writer.
 var ErrBufferReset = errors.New("it reset the *bufio.Writer that it was given, which bufio.NewWriter(w) also returns")
 
@@ -30,12 +43,22 @@ type StateWriter struct {
 // Write writes a captured state whole, or fails. It turns a panic into an error. After an
 // [ErrBufferReset], another capture can be written.
 func (s *StateWriter) Write(source contract.SnapshotSource, at codec.Index, to io.Writer) error {
-	err := pipeline.Guard("WriteTo", at, at, func() error {
+	return s.write(source, at, to, stateBufferBytes)
+}
+
+// Glance is like Write, but saves the large buffer of [WriteFunc]. A source that relies on that buffer
+// loses the end of its state, so the result is only good for a comparison.
+func (s *StateWriter) Glance(source contract.SnapshotSource, to io.Writer) error {
+	return s.write(source, 0, to, glanceBufferBytes)
+}
+
+func (s *StateWriter) write(source contract.SnapshotSource, at codec.Index, to io.Writer, bufferBytes int) error {
+	err := Guard("WriteTo", at, at, func() error {
 		var reported int64
 		if s.resets.Load() {
 			to = Private{to}
 		}
-		written, err := WriteFlushed(to, stateBufferBytes, func(w io.Writer) (err error) {
+		written, err := writeFlushed(to, bufferBytes, func(w io.Writer) (err error) {
 			reported, err = source.WriteTo(w)
 			return err
 		})
@@ -52,15 +75,15 @@ func (s *StateWriter) Write(source contract.SnapshotSource, at codec.Index, to i
 	return err
 }
 
-// Private is a writer for which [WriteFlushed] does not show its buffer.
+// Private is a writer for which [writeFlushed] does not show its buffer.
 type Private struct{ io.Writer }
 
-// WriteFlushed calls write with a buffer in front of to, flushes that, and returns the number of
+// writeFlushed calls write with a buffer in front of to, flushes that, and returns the number of
 // bytes that reached to. It fails if any write did, even if write ignored that.
 //
 // [bufio.NewWriter] returns its argument if that is a large enough [bufio.Writer]. So a function
 // that makes a buffer of its own gets this one, and loses nothing if it forgets to flush.
-func WriteFlushed(to io.Writer, bufferBytes int, write func(io.Writer) error) (int64, error) {
+func writeFlushed(to io.Writer, bufferBytes int, write func(io.Writer) error) (int64, error) {
 	out := &countingWriter{to: to}
 	buffered := bufio.NewWriterSize(out, bufferBytes)
 	var w io.Writer = buffered
