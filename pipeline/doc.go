@@ -80,7 +80,7 @@
 //   - commit.go and stream.go: the stages before the log and the transport
 //   - applier.go with unpacked.go: the queue of committed entries; apply.go, copies.go and
 //     pace.go: applying them; cell.go and progress.go: publishing the applied index
-//   - capture.go with sessions.go, sync.go and try.go: snapshots; compare.go, record.go and gob.go:
-//     comparing states; verdict.go: what follows from a difference
+//   - capture.go with sessions.go, statewriter.go, sync.go and try.go: snapshots; compare.go,
+//     record.go and gob.go: comparing states; verdict.go: what follows from a difference
 //   - versions.go: versions of a state machine's rules
 package pipeline

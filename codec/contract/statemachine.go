@@ -58,9 +58,9 @@ type Result struct {
 // Snapshot and Restore are called on the same goroutine as Apply, never at the same time. A panic
 // in either stops the node.
 //
-// At each start, the node takes a snapshot of the empty state and restores it, and stops if that fails.
-// It keeps the state of its first start, and restores that until it has a snapshot. So a state machine
-// may be opened again with the state that it had.
+// Both must get the empty state right: at its start, the node takes a snapshot and restores it, and
+// stops if that fails. It keeps the state of its first start, and begins from that until it has a
+// snapshot. So a state machine may be opened again with the state that it had.
 //
 // A wrong signature would silently disable this or another optional interface, so Open warns
 // about a method that nearly matches. It returns a [ConfigError] that lists the signatures if the

@@ -7,40 +7,43 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// The .initial file, next to the store's directory, has the state of a state machine before its
-// first entry.
+// Initial is the state of a state machine before its first entry. Its file, which ends in .initial, is
+// next to the store's directory.
 //
-// Layout, little endian: magic "MLRI", version (2), CRC32C of the cluster's name (4), the state;
-// CRC32C of all before.
+// Layout, little endian: magic "MLRI", version (2), ReadBack (1), the state; CRC32C of all before.
+type Initial struct {
+	State []byte
+	// ReadBack says that the state machine restored it before its first entry.
+	ReadBack bool
+}
+
 const (
 	initialMagic      = "MLRI"
 	initialVersion    = 1
-	initialHeaderSize = 10
+	initialHeaderSize = 7
 )
 
-// AppendInitial appends the content of such a file to dst.
-func AppendInitial(dst []byte, cluster string, state []byte) []byte {
+// Append appends the content of the file to dst.
+func (i Initial) Append(dst []byte) []byte {
 	le := binary.LittleEndian
 	start := len(dst)
-	dst = append(dst, initialMagic...)
-	dst = le.AppendUint16(dst, initialVersion)
-	dst = le.AppendUint32(dst, codec.Checksum([]byte(cluster)))
-	dst = append(dst, state...)
+	dst = append(le.AppendUint16(append(dst, initialMagic...), initialVersion), 0)
+	if i.ReadBack {
+		dst[len(dst)-1] = 1
+	}
+	dst = append(dst, i.State...)
 	return le.AppendUint32(dst, codec.Checksum(dst[start:]))
 }
 
-// ParseInitial returns the state in such a file. Errors wrap [codec.ErrCorrupt], [codec.ErrVersion]
-// or [ErrForeign].
-func ParseInitial(b []byte, cluster string) ([]byte, error) {
+// ParseInitial decodes the file. Errors wrap [codec.ErrCorrupt] or [codec.ErrVersion].
+func ParseInitial(b []byte) (Initial, error) {
 	le := binary.LittleEndian
 	end := len(b) - 4
 	switch {
 	case end < initialHeaderSize || string(b[:4]) != initialMagic || codec.Checksum(b[:end]) != le.Uint32(b[end:]):
-		return nil, fmt.Errorf("an initial state of %d bytes does not match its checksum: %w", len(b), codec.ErrCorrupt)
+		return Initial{}, fmt.Errorf("an initial state of %d bytes does not match its checksum: %w", len(b), codec.ErrCorrupt)
 	case le.Uint16(b[4:]) != initialVersion:
-		return nil, fmt.Errorf("an initial state of version %d, want %d: %w", le.Uint16(b[4:]), initialVersion, codec.ErrVersion)
-	case le.Uint32(b[6:]) != codec.Checksum([]byte(cluster)):
-		return nil, fmt.Errorf("an initial state, want one of cluster %q: %w", cluster, ErrForeign)
+		return Initial{}, fmt.Errorf("an initial state of version %d, want %d: %w", le.Uint16(b[4:]), initialVersion, codec.ErrVersion)
 	}
-	return b[initialHeaderSize:end], nil
+	return Initial{State: b[initialHeaderSize:end], ReadBack: b[6] == 1}, nil
 }

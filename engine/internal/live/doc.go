@@ -12,7 +12,8 @@
 // # Reading order
 //
 //   - config.go and server.go: a member; life.go and close.go: its start and end
-//   - loop.go: a round; caller.go: how calls reach the loop, and wait for it
+//   - loop.go: a round; caller.go: how calls reach the loop, and wait for it; selfcall.go: those
+//     that wait for themselves
 //   - write.go, forward.go, read.go, applied.go and membership.go: the calls
 //   - log.go, snapshots.go and network.go with locator.go: the parts as the replica sees them
 //   - notice.go, logging.go, events.go and trace.go: reports

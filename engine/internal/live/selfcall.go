@@ -2,6 +2,7 @@ package live
 
 import (
 	"fmt"
+	"runtime"
 	"runtime/pprof"
 	"strings"
 	"sync"
@@ -79,6 +80,14 @@ func (srv *Server) SelfCall() error {
 		return found.err
 	}
 	return nil
+}
+
+// InCall runs a call that waits outside of this package, so that its stack shows the node.
+//
+//go:noinline
+func (srv *Server) InCall(call func()) {
+	call()
+	runtime.KeepAlive(srv) // a stack shows only live arguments reliably
 }
 
 // These begin the names of functions in a stack.

@@ -12,5 +12,6 @@
 // stopped.go opens and interprets the data, and overlay.go is the file system for that. make.go
 // makes a node, and copy.go fills one with the data of a stopped node. import.go fills one with
 // exports, and begin.go with states from readers. unfinished.go deletes the files of an interrupted
-// attempt. renumber.go gives a single import the group number of a lone node.
+// attempt. renumber.go gives a single import the group number of a lone node. reread.go lets a
+// failed call be repeated with the same reader.
 package offline

@@ -60,12 +60,12 @@ func (f *fromStart) Read(p []byte) (int, error) {
 }
 
 func readSeeker(call string, r io.ReadSeeker, start int64, use func(io.Reader) error) error {
-	counted := &countingReader{Reader: r}
+	watched := &headReader{Reader: r}
 	if start > 0 {
-		counted.ifEmpty = fault.Argument(call, fmt.Sprintf("a reader that is at its end, after %d bytes", start), "one at the start of the state")
+		watched.ifEmpty = fault.Argument(call, fmt.Sprintf("a reader that is at its end, after %d bytes", start), "one at the start of the state")
 	}
-	err := use(counted)
-	if err != nil && counted.read {
+	err := use(watched)
+	if err != nil && len(watched.head) > 0 {
 		if _, seekErr := r.Seek(start, io.SeekStart); seekErr != nil {
 			return fmt.Errorf("%w; open the state again, since its reader can't go back: %s", err, seekErr.Error())
 		}
@@ -79,7 +79,7 @@ type spentStream struct {
 	to     Destination // an archive's reader may go on with the state of another group
 }
 
-// spentStreams has them as keys. It is global because the call may be repeated on another node.
+// spentStreams maps them to the first bytes of their states. It is global because the call may be repeated on another node.
 var spentStreams sync.Map
 
 func readStream(call string, to Destination, r io.Reader, use func(io.Reader) error) error {
@@ -89,29 +89,39 @@ func readStream(call string, to Destination, r io.Reader, use func(io.Reader) er
 	}
 	address := (*byte)(v.UnsafePointer())
 	key := spentStream{weak.Make(address), to}
-	if _, spent := spentStreams.Load(key); spent {
-		return fault.Argument(call, fmt.Sprintf("the %T that a failed call has read from", r), "a new reader at the start of the state")
+	if head, spent := spentStreams.Load(key); spent {
+		// The program may have reset it.
+		again := make([]byte, len(head.([]byte)))
+		if _, err := io.ReadFull(r, again); err != nil || !bytes.Equal(again, head.([]byte)) {
+			return fault.Argument(call, fmt.Sprintf("the %T that a failed call has read from", r), "a new reader at the start of the state")
+		}
+		r = io.MultiReader(bytes.NewReader(again), r)
 	}
-	counted := &countingReader{Reader: r}
-	err := use(counted)
-	if err != nil && counted.read {
-		spentStreams.Store(key, nil)
+	watched := &headReader{Reader: r}
+	err := use(watched)
+	if err == nil {
+		spentStreams.Delete(key)
+	} else if len(watched.head) > 0 {
+		spentStreams.Store(key, watched.head)
 		runtime.AddCleanup(address, func(key spentStream) { spentStreams.Delete(key) }, key)
 	}
 	return err
 }
 
-// countingReader notes whether anything was read.
-type countingReader struct {
+// headBytes is how much of a state must repeat to show that a reader is at its start again.
+const headBytes = 64 << 10
+
+// headReader keeps the first bytes that were read.
+type headReader struct {
 	io.Reader
-	read    bool
+	head    []byte
 	ifEmpty error // if not nil, it takes the place of an io.EOF before the first byte
 }
 
-func (c *countingReader) Read(p []byte) (int, error) {
+func (c *headReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
-	c.read = c.read || n > 0
-	if err == io.EOF && !c.read && c.ifEmpty != nil {
+	c.head = append(c.head, p[:min(n, headBytes-len(c.head))]...)
+	if err == io.EOF && len(c.head) == 0 && c.ifEmpty != nil {
 		err = c.ifEmpty
 	}
 	return n, err

@@ -24,7 +24,7 @@
 //   - create.go: taking one; last.go: the one at a close; purge.go: purging, and how much is kept
 //     for peers
 //   - keep.go: how much is kept for a member that is away
-//   - whole.go: writing a captured state whole
+//   - initial.go: the state with which a state machine is opened
 //   - space.go: what the group gives up on a full disk, for package space
 //   - skip.go: skipping entries before a slow state machine lets them fill the disk
 //   - heal.go: purging entries that the log can't read, and replacing unreadable snapshots

@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/internal/datadir"
 	"github.com/millrace/millrace/pipeline"
@@ -34,80 +33,116 @@ const initialWaitMax = time.Second
 // the work of the file system, but each takes a thread.
 const initialWritesMax = 32
 
-// prepare queues those steps. fromSnapshot says that a snapshot will replace the state anyway.
-func (g *Group) prepare(sm contract.Snapshotter, fromSnapshot bool) {
-	keepsInitial := !fromSnapshot && !g.onDisk && g.cfg.Dir != ""
+// prepare queues those steps. fromSnapshot says that a snapshot will replace the state anyway, and
+// isNew that the node has no entries.
+func (g *Group) prepare(sm contract.Snapshotter, fromSnapshot, isNew bool) {
 	g.applier.Prepare(func() error {
-		own, whole, err := g.readBack(sm)
-		if err != nil || !keepsInitial {
-			return err
+		own, err := g.ownState(sm)
+		if panicked(err) {
+			return err // it may still hold a lock
 		}
-		name := g.cfg.dir() + datadir.InitialSuffix
-		file, err := vfs.ReadFile(g.cfg.FS, name, nil)
-		var initial []byte
-		if err == nil {
-			initial, err = snapshot.ParseInitial(file, g.cfg.Cluster)
-		}
+		// Another error only means that it needs an entry first, or its snapshots will report it.
+		whole := err == nil
 		switch {
-		case err == nil && whole && bytes.Equal(own, initial):
-		case err == nil:
-			if err := pipeline.LoadOwn(sm, initial); err != nil {
-				return fmt.Errorf("the state of its first start, in %s, can't be restored; delete that file if the state machine begins empty: %w", name, err)
-			}
-		case errors.Is(err, codec.ErrCorrupt):
-			g.log.Warn("the state of the first start is damaged; the node starts from what the state machine has now", "file", name, "error", err)
-			fallthrough
-		case errors.Is(err, fs.ErrNotExist) || errors.Is(err, snapshot.ErrForeign):
-			g.lacksInitial.Store(!whole || g.saveInitial(name, own) != nil)
-		default:
-			g.log.Warn("the state of the first start can't be read; the node starts from what the state machine has now", "file", name, "error", err)
-			g.lacksInitial.Store(true)
+		case !fromSnapshot && !g.onDisk && g.cfg.Dir != "":
+			return g.beginFromInitial(sm, own, whole, isNew)
+		case whole && (fromSnapshot || isNew):
+			return g.readBack(sm, own)
 		}
 		return nil
 	})
 }
 
-// readBack lets a state machine restore its own state, and returns that. whole is false if it wrote
-// none, or too much. The error stops the node.
-func (g *Group) readBack(sm contract.Snapshotter) (state []byte, whole bool, err error) {
-	// Most groups of a host begin alike, and one of them can answer for all.
-	if known := g.limits.readBack.Load(); known != nil && known.machine == g.machine {
-		if state, err = g.writeSmall(sm, g.states.Glance); err == nil && bytes.Equal(state, known.state) {
-			return known.state, true, nil
+// beginFromInitial is the start without a snapshot. own is the current state, if whole is set.
+func (g *Group) beginFromInitial(sm contract.Snapshotter, own []byte, whole, isNew bool) error {
+	name := g.cfg.dir() + datadir.InitialSuffix
+	initial, found := g.loadInitial(name, isNew)
+	if !found {
+		// A Restore that gets the empty state wrong must not change the past, so entries that were
+		// first applied without one are replayed without one.
+		initial = snapshot.Initial{State: own, ReadBack: isNew}
+	}
+	if whole && initial.ReadBack {
+		if err := g.readBack(sm, own); err != nil {
+			return err
+		}
+	}
+	if found && (!whole || !bytes.Equal(own, initial.State)) {
+		g.log.Info("restoring the state of the first start", "file", name)
+		err := pipeline.LoadOwn(sm, initial.State)
+		if err == nil || !whole || panicked(err) {
+			return err
+		}
+		g.log.Warn("the state machine can't restore the state of its first start, and starts from the one that it has now", "file", name, "error", err)
+		return pipeline.LoadOwn(sm, own)
+	}
+	if found {
+		return nil
+	}
+	g.lacksInitial.Store(!whole)
+	if !whole {
+		return nil
+	}
+	if err := g.saveInitial(name, initial); err != nil {
+		g.log.Warn("could not save the state of the first start; the node takes a snapshot instead", "error", err)
+		g.lacksInitial.Store(true)
+	}
+	return nil
+}
+
+// loadInitial reads the file. Without entries, one is left from an earlier node, or from a program
+// that never ran.
+func (g *Group) loadInitial(name string, isNew bool) (initial snapshot.Initial, found bool) {
+	if isNew {
+		_ = g.cfg.FS.Remove(name) // saving it again reports a lasting error
+		return initial, false
+	}
+	file, err := vfs.ReadFile(g.cfg.FS, name, nil)
+	if err == nil {
+		initial, err = snapshot.ParseInitial(file)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		g.log.Warn("the state of the first start can't be read; the node starts from what the state machine has now", "file", name, "error", err)
+	}
+	return initial, err == nil
+}
+
+// ownState returns the state that the state machine was opened with.
+func (g *Group) ownState(sm contract.Snapshotter) (state []byte, err error) {
+	// Most groups of a host begin alike.
+	if known := g.limits.lastOwn.Load(); known != nil && known.machine == g.machine {
+		if state, err = g.writeSmall(sm, g.states.Glance); panicked(err) || (err == nil && bytes.Equal(state, known.state)) {
+			return state, err
 		}
 	}
 	write := func(source contract.SnapshotSource, to io.Writer) error { return g.states.Write(source, 0, to) }
-	if !panicked(err) {
+	if state, err = g.writeSmall(sm, write); errors.Is(err, pipeline.ErrBufferReset) {
 		state, err = g.writeSmall(sm, write)
 	}
-	if errors.Is(err, pipeline.ErrBufferReset) {
-		state, err = g.writeSmall(sm, write)
+	if err == nil && g.cfg.Limits != nil {
+		g.limits.lastOwn.Store(&writtenState{g.machine, state})
 	}
-	if panicked(err) {
-		return nil, false, err // after a panic it may still hold a lock
-	}
-	if err != nil {
-		return nil, false, nil // it may need an entry first; otherwise its snapshots report the error
-	}
-	if err := pipeline.LoadOwn(sm, state); err != nil {
-		return nil, false, fmt.Errorf("%s can't restore the snapshot that it has just written; want it to close each compressor, "+
-			"to flush each buffer, and to accept an empty state: %w", g.machine, err)
-	}
-	if g.cfg.Limits != nil {
-		g.limits.readBack.Store(&readState{g.machine, state})
-	}
-	return state, true, nil
+	return state, err
 }
 
-// readState is a state that a state machine of some type has read back.
-type readState struct {
+func (g *Group) readBack(sm contract.Snapshotter, own []byte) error {
+	if err := pipeline.LoadOwn(sm, own); err != nil {
+		return fmt.Errorf("%s can't restore the snapshot that it has just written; want it to close each compressor, "+
+			"to flush each buffer, and to accept an empty state: %w", g.machine, err)
+	}
+	return nil
+}
+
+// writtenState is a state that a state machine of some type has written.
+type writtenState struct {
 	machine string
 	state   []byte
 }
 
+// panicked reports whether a method has panicked that runs on the goroutine of Apply.
 func panicked(err error) bool {
 	failed, ok := errors.AsType[*contract.StateMachineError](err)
-	return ok && failed.Stack != "" && failed.Call == "Snapshot"
+	return ok && failed.Stack != "" && (failed.Call == "Snapshot" || failed.Call == "Restore")
 }
 
 // writeSmall returns the current state, unless that exceeds initialBytesMax.
@@ -142,12 +177,12 @@ func (s *smallState) Write(p []byte) (int, error) {
 
 // saveInitial makes the initial state durable. The first command may change files of the state
 // machine, so it waits for that.
-func (g *Group) saveInitial(name string, state []byte) error {
+func (g *Group) saveInitial(name string, initial snapshot.Initial) error {
 	// A node that closes gets no slot. It may still apply entries, and so needs the state all the same.
 	ticket, _ := g.limits.initial.Wait(g.ending)
 	defer ticket.End()
 	// A crash may tear the file, but only while the state machine still has that state.
-	file := snapshot.AppendInitial(nil, g.cfg.Cluster, state)
+	file := initial.Append(nil)
 	err := vfs.WriteFile(g.cfg.FS, name, file)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = vfs.MkdirAll(g.cfg.FS, g.cfg.Dir, 0o700); err == nil {

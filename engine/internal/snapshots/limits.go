@@ -27,10 +27,10 @@ type Limits struct {
 	Write, Restore, Send, Receive *slots.Slots
 	writeRate, sendRate           *rate.Limiter
 	readRate, freeRate            *rate.Limiter
-	awaitedRate                   *rate.Limiter             // for writing at the rate of sending
-	pace                          *shipment.Pace            // for the default rates
-	initial                       *slots.Slots              // for saving initial states
-	readBack                      atomic.Pointer[readState] // the newest one
+	awaitedRate                   *rate.Limiter                // for writing at the rate of sending
+	pace                          *shipment.Pace               // for the default rates
+	initial                       *slots.Slots                 // for saving initial states
+	lastOwn                       atomic.Pointer[writtenState] // see [Group.ownState]
 	// outgrown counts the groups whose log outgrows a snapshot. While there is one, writing has no
 	// rate limit.
 	outgrown atomic.Int32

@@ -68,7 +68,7 @@ func (b *Blob) Restore(r io.Reader) error {
 	for piece := make([]byte, 32<<10); ; {
 		n, err := r.Read(piece)
 		all = append(all, piece[:n]...)
-		if b.Reading != nil {
+		if b.Reading != nil && len(all) > 0 {
 			b.Reading()
 		}
 		if err == io.EOF {

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/millrace/millrace/engine"
@@ -172,6 +173,25 @@ func TestGroupsOfAHostStartFromTheirOwnInitialStates(t *testing.T) {
 	}
 }
 
+// TestOldEntriesAreReplayedAsBefore: this Restore gets the empty state wrong, which no earlier release
+// showed.
+func TestOldEntriesAreReplayedAsBefore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	node := openNotebook(t, dir, new(notebook))
+	testbed.Put(t, node, []byte("a"))
+	closeNode(t, node)
+	if err := os.Remove(filepath.Join(dir, "snapshot", "1.initial")); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		wrong := &notebook{read: func(io.Reader) (io.Reader, error) { return strings.NewReader("\n"), nil }}
+		if closeNode(t, openNotebook(t, dir, wrong)); wrong.state() != "a\n" {
+			t.Fatalf("the state is %q", wrong.state())
+		}
+	}
+}
+
 func TestInitialStateThatCannotBeUsed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -186,8 +206,9 @@ func TestInitialStateThatCannotBeUsed(t *testing.T) {
 			return errors.Join(testbed.Err(io.WriteString(zip, text)), zip.Close())
 		}}
 	}
-	if err := stopsAtStart(t, dir, zipped()); err == nil || !strings.Contains(err.Error(), "delete that file") {
-		t.Fatalf("a program that has dropped its format: %v", err)
+	other := zipped()
+	if closeNode(t, openNotebook(t, dir, other)); other.state() != "a\n" {
+		t.Fatalf("a program with another format has %q", other.state())
 	}
 	for _, change := range []func() error{
 		func() error { return os.Remove(file) },
@@ -230,7 +251,6 @@ func (u *uncopied) Snapshot() (engine.SnapshotSource, error) {
 }
 
 func TestSnapshotBeginsBeforeTheNextApply(t *testing.T) {
-	t.Parallel()
 	testbed.Virtually(t, func(t *testing.T) {
 		sm := &uncopied{delay: func() { time.Sleep(time.Millisecond) }}
 		node := openNotebook(t, t.TempDir(), sm)
@@ -346,6 +366,20 @@ func TestRestoreIsRepeatedWithTheSameReader(t *testing.T) {
 	}
 }
 
+func TestRestoreIsRepeatedWithAReaderThatWasReset(t *testing.T) {
+	t.Parallel()
+	sm := new(notebook)
+	node := openNotebook(t, t.TempDir(), sm)
+	r := bufio.NewReader(io.MultiReader(strings.NewReader("a\n"), iotest.ErrReader(io.ErrUnexpectedEOF)))
+	if _, err := node.Restore(t.Context(), r); !errors.Is(err, engine.ErrRestoreGivenUp) {
+		t.Fatal(err)
+	}
+	r.Reset(strings.NewReader("a\nb\n"))
+	if _, err := node.Restore(t.Context(), r); err != nil || sm.state() != "a\nb\n" {
+		t.Errorf("the state is %q, and the call returns %v", sm.state(), err)
+	}
+}
+
 func TestImportIsRepeatedWithTheSameReaders(t *testing.T) {
 	t.Parallel()
 	cfg := engine.HostConfig{Config: engine.Config{NodeID: 1, ClusterID: "sole", Dir: t.TempDir(), Listen: "127.0.0.1:0"}}
@@ -364,7 +398,6 @@ func TestImportIsRepeatedWithTheSameReaders(t *testing.T) {
 }
 
 func TestReadsDoNotSeeAStateThatIsValidated(t *testing.T) {
-	t.Parallel()
 	testbed.Virtually(t, func(t *testing.T) {
 		sm := new(notebook)
 		node := openNotebook(t, t.TempDir(), sm)

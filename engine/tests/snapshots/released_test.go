@@ -88,7 +88,10 @@ func (j *journal) Restore(r io.Reader) error {
 	text, err := io.ReadAll(r)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.lines = strings.Split(string(text), "\n")
+	j.lines = nil
+	if len(text) > 0 {
+		j.lines = strings.Split(string(text), "\n")
+	}
 	return err
 }
 

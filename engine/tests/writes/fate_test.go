@@ -184,6 +184,7 @@ var foreignErrors = map[string]error{
 // innerErrors are errors of internal packages that no call returns, with the reason.
 var innerErrors = map[string]string{
 	"codec.ErrOtherCluster":         "told to the peer, whose callers get an OtherClusterError",
+	"pipeline.ErrBufferReset":       "the snapshot is taken again, with another writer",
 	"codec.ErrShort":                "of decoders, which readers of files and packets tell as damage",
 	"session.ErrTaken":              "OpenSession takes another id",
 	"session.WindowError":           "a Session gives out no serial so far ahead, and is resumed with none",
