@@ -19,7 +19,7 @@ type KeptRegister struct {
 	Late     error         // of WriteTo, behind the wait
 	Panics   bool          // in WriteTo
 	Endless  bool          // in WriteTo
-	Restores int
+	Restores int           // of states that are not empty
 }
 
 // RegisterState is a captured register.
@@ -81,7 +81,7 @@ func (s *KeptRegister) Restore(r io.Reader) error {
 	s.Register.Mu.Lock()
 	defer s.Register.Mu.Unlock()
 	s.IDs, s.Datas, s.Hashes = state.IDs, state.Datas, state.Hashes
-	s.Restores++
+	s.Restores += min(len(s.IDs), 1)
 	close(s.Changed)
 	s.Changed = make(chan struct{})
 	return nil

@@ -25,7 +25,7 @@ type RegisterDisk struct {
 	Hashes []uint32
 	Lie    error // returned by Applied
 
-	Restores int
+	Restores int           // of states that are not empty
 	Machine  *DiskRegister // that was opened last
 }
 
@@ -87,7 +87,7 @@ func (s *DiskRegister) Restore(r io.Reader) error {
 	if n := len(s.IDs); n > 0 {
 		s.Last = s.IDs[n-1]
 	}
-	s.Disk.Restores++
+	s.Disk.Restores += min(len(s.IDs), 1)
 	close(s.Changed)
 	s.Changed = make(chan struct{})
 	return nil

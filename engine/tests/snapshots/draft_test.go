@@ -34,6 +34,9 @@ func (s haltingSource) WriteTo(w io.Writer) (int64, error) {
 	if _, err := s.SnapshotSource.WriteTo(&state); err != nil {
 		return 0, err
 	}
+	if state.Len() < 1<<10 { // the empty state of a start
+		return state.WriteTo(w)
+	}
 	half, err := w.Write(state.Next(state.Len() / 2))
 	if err = errors.Join(err, <-s.goOn); err != nil {
 		return int64(half), err

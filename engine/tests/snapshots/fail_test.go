@@ -1,6 +1,7 @@
 package snapshots
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -70,10 +71,11 @@ type failingRestore struct {
 }
 
 func (f failingRestore) Restore(r io.Reader) error {
-	if f.failing.Load() {
+	state, err := io.ReadAll(r)
+	if f.failing.Load() && len(state) > 1<<10 { // not the empty state of a start
 		return f.err
 	}
-	return f.Snapshotter.Restore(r)
+	return errors.Join(err, f.Snapshotter.Restore(bytes.NewReader(state)))
 }
 
 type failingOnDisk struct {
@@ -83,10 +85,11 @@ type failingOnDisk struct {
 }
 
 func (f failingOnDisk) Restore(r io.Reader) error {
-	if f.failing.Load() {
+	state, err := io.ReadAll(r)
+	if f.failing.Load() && len(state) > 1<<10 { // not the empty state of a start
 		return f.err
 	}
-	return f.OnDisk.Restore(r)
+	return errors.Join(err, f.OnDisk.Restore(bytes.NewReader(state)))
 }
 
 // TestStateMachineThatFailsWhileSnapshotsMove ends the node, with the snapshots that it sends and

@@ -187,7 +187,7 @@ func TestLeaderWithoutRoomForAState(t *testing.T) {
 	testbed.Put(t, r, []byte("old"))
 	full.Store(true)
 	state := bytes.NewReader(make([]byte, 4*restorePart))
-	_, err := r.Restore(t.Context(), state)
+	_, err := r.Restore(t.Context(), io.MultiReader(state)) // which is not rewound
 	if !errors.Is(err, syscall.ENOSPC) || !errors.Is(err, engine.ErrRestoreGivenUp) || !strings.Contains(err.Error(), "node 1 could not store") ||
 		strings.Contains(err.Error(), "state machine") {
 		t.Errorf("the restore ended with %v", err)

@@ -329,8 +329,9 @@ func TestRollingUpgradeToANewRule(t *testing.T) {
 // session, and returns what its last state machine was given.
 func history(t *testing.T) (dir string, seen []engine.Entry) {
 	dir = filepath.Join(t.TempDir(), "data")
-	for _, a := range []*account{oldProgram(), newProgram()} {
+	for i, a := range []*account{oldProgram(), newProgram()} {
 		node := testbed.OpenAloneIn(t, dir, a, func(cfg *engine.Config) { cfg.EntryTime = time.Hour })
+		testbed.Until(t, "the program's version", func() bool { return node.Metrics().RuleVersions.Group == engine.RuleVersion(i+1) })
 		testbed.Put(t, node, []byte("plain"))
 		session := testbed.OpenSession(t, node)
 		for range 2 {

@@ -182,6 +182,8 @@ func (p *padded) Apply(entries []engine.Entry, results []engine.Result) error {
 }
 
 func (p *padded) Restore(r io.Reader) error {
-	p.restores.Add(1)
-	return p.Costly.Restore(r)
+	before := p.Restores
+	err := p.Costly.Restore(r)
+	p.restores.Add(int32(p.Restores - before))
+	return err
 }

@@ -47,8 +47,8 @@ func TestSnapshotPurgesAndRestartsFromIt(t *testing.T) {
 			c.Propose("after the restart")
 			c.Agree(52)
 			for id, sm := range machines {
-				if sm.Restores != 2 {
-					t.Errorf("node %d restored %d states, want the empty one and the snapshot", id, sm.Restores)
+				if sm.Restores != 1 {
+					t.Errorf("node %d restored %d states, want 1", id, sm.Restores)
 				}
 			}
 		})

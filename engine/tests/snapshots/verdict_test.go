@@ -322,14 +322,14 @@ type tightDisk struct{ vfs.FS }
 
 func (tightDisk) FreeBytes(string) (int64, error) { return 36<<20 + 512<<10, nil }
 
-// brittle is a stored account whose Restore fails while refuses is set.
+// brittle is a stored account whose Restore fails while refuses is set, except at its first start.
 type brittle struct {
 	storedAccount
 	refuses *atomic.Bool
 }
 
 func (s brittle) Restore(r io.Reader) error {
-	if s.refuses.Load() {
+	if s.refuses.Load() && !s.last.IsZero() {
 		return errors.New("no space left")
 	}
 	return s.storedAccount.Restore(r)
