@@ -210,13 +210,15 @@ func (m *machine) Snapshot() (engine.SnapshotSource, error) {
 }
 
 func (m *machine) Restore(r io.Reader) error {
-	m.restores.Add(1)
-	m.SpendRestore()
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return err
 	}
 	rows, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	if rows > 0 { // not the empty state of a start
+		m.restores.Add(1)
+		m.SpendRestore()
+	}
 	m.rows.Store(rows)
 	return err
 }
