@@ -93,17 +93,28 @@ func (s *run) awaitVerdicts() {
 		l := s.leader()
 		return !noticed[n] && (l == nil || n.program.reworded != l.program.reworded)
 	}
-	for range comparisonsMax {
+	// A node that gets a write inside a snapshot has nothing to compare, so that round doesn't count.
+	compared := map[*node]int{}
+	for range 2 * comparisonsMax {
 		if s.over() || !slices.ContainsFunc(s.withState(), unnoticed) {
 			return
+		}
+		installs := map[*node]int{}
+		for _, n := range s.withState() {
+			installs[n] = n.program.installs
 		}
 		s.freshWriteTo(func(l *node) bool { return !hasVerdict(l) })
 		s.within(3*replica.RecordInterval+4*s.shape.timeout, func() bool {
 			return len(slices.DeleteFunc(s.withState(), func(n *node) bool { return !unnoticed(n) })) == 0
 		})
-	}
-	if i := slices.IndexFunc(s.withState(), unnoticed); i >= 0 && !s.over() {
-		s.violate("node %d does not notice that it has another program%s", s.withState()[i].id, s.describeNodes())
+		for _, n := range s.withState() {
+			if n.program.installs == installs[n] {
+				compared[n]++
+			}
+			if compared[n] >= comparisonsMax && unnoticed(n) && !s.over() {
+				s.violate("node %d does not notice that it has another program%s", n.id, s.describeNodes())
+			}
+		}
 	}
 }
 
