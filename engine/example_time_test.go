@@ -59,6 +59,7 @@ func ExampleTicker() {
 		log.Fatal(err)
 	}
 	fmt.Println("released:", sm.(*lock).holder == "")
+	fmt.Println(sm.Apply([]engine.Entry{{Data: []byte("Ann")}}, make([]engine.Result, 1)))
 	// Output:
 	//  0 s: Ann asks, Ann holds the lock
 	//  6 s: Bob asks, Ann holds the lock
@@ -66,6 +67,7 @@ func ExampleTicker() {
 	// 17 s: Bob asks, Ann holds the lock
 	// 18 s: Bob asks, Bob holds the lock
 	// released: true
+	// entries have no time, so the lock would never expire; set Config.EntryTime
 }
 
 // Advance the time of entries to the leader's clock, after an operator has checked that clock.
