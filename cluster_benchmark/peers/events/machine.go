@@ -31,5 +31,14 @@ func (m *machine) Apply(entries []engine.Entry, results []engine.Result) error {
 	return m.checker.Apply(entries, nil)
 }
 
-// Restore refuses a snapshot, which lacks the state of the checker.
-func (m *machine) Restore(io.Reader) error { return peers.ErrNoState }
+// Restore takes only the empty state with which a new node tests it. A later snapshot would lack the
+// state of the checker.
+func (m *machine) Restore(state io.Reader) error {
+	if err := m.DB.Restore(state); err != nil {
+		return err
+	}
+	if events, err := m.Page(1); err != nil || len(events) == 0 {
+		return err
+	}
+	return peers.ErrNoState
+}
