@@ -34,9 +34,9 @@ func (s *run) sendsDrafts() bool { return s.trial == nil && mix(s.seed, 0xd4af7)
 // repeats its request.
 func (k *snapshotFiles) fresh(q *consensus.SnapshotSend) codec.Index {
 	n := k.n
-	// A state machine on disk needs no help. No snapshot can be taken during a restore, whose end
-	// may need this peer for its quorum.
-	if q.MetadataOnly || n.s.opts.OnDisk || !n.s.sendsDrafts() || k.State().Collecting {
+	// A state machine on disk needs no help. No snapshot can be taken during a restore or with a
+	// verdict, and the end of either may need this peer for its quorum.
+	if q.MetadataOnly || n.s.opts.OnDisk || !n.s.sendsDrafts() || k.State().Collecting || hasVerdict(n) {
 		return q.AtLeast
 	}
 	ask, vote := k.drafts.asked[q.To], n.member.Status().Vote

@@ -262,11 +262,16 @@ func (k *checker) checkTicks(n *node) {
 	if interval == 0 {
 		return
 	}
-	if !n.leads() || hasVerdict(n) {
+	if !n.leads() {
 		k.times.nodes[n.id].leader = codec.LeaderID{}
 		return
 	}
 	own := k.times.leadership(n, n.status.Vote.Leader)
+	if hasVerdict(n) {
+		// It writes no time meanwhile, but its last tick still counts afterwards.
+		own.waitsTo = 0
+		return
+	}
 	busy := n.due || n.work.Deadline <= n.now || n.status.Blocked
 	knowsTime := own.wrote || n.status.Established && n.appliedTo() == n.out.Commit && n.applier.Time() != 0
 	if knowsTime && !busy && own.waitsTo == 0 {
