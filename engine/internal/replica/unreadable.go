@@ -23,8 +23,8 @@ const (
 // need them any more, or will report its own error, so the member goes on. The peer gets a snapshot
 // instead, and the damaged frame is purged.
 //
-// Without snapshots only another leader can bring the peer up to date, so this one offers its
-// leadership.
+// Without snapshots, or with a verdict that forbids them, only another leader can bring the peer up
+// to date. This one then offers its leadership.
 type unreadable struct {
 	r          *common
 	last       codec.Index       // the highest entry that could not be read
@@ -45,7 +45,7 @@ func (u *unreadable) handle(cold *pipeline.ColdFrame, err error) {
 	r.Step(consensus.Input{Kind: consensus.InputPeerDown, Peer: cold.Peer})
 	u.last = max(u.last, cold.Last)
 	u.retryAt = timerAt(r.now.Add(readRetryInterval))
-	if r.snapshots.Heal(cold.Last, err) {
+	if heals := r.snapshots.Heal(cold.Last, err); heals && r.applier.Verdict() == nil {
 		return
 	}
 	if r.now < u.transferAt || !r.core.Leads() {
