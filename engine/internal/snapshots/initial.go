@@ -181,16 +181,16 @@ func (g *Group) saveInitial(name string, initial snapshot.Initial) error {
 	// A node that closes gets no slot. It may still apply entries, and so needs the state all the same.
 	ticket, _ := g.limits.initial.Wait(g.ending)
 	defer ticket.End()
-	// A crash may tear the file, but only while the state machine still has that state.
-	file := initial.Append(nil)
-	err := vfs.WriteFile(g.cfg.FS, name, file)
-	if errors.Is(err, fs.ErrNotExist) {
-		if err = vfs.MkdirAll(g.cfg.FS, g.cfg.Dir, 0o700); err == nil {
-			err = vfs.WriteFile(g.cfg.FS, name, file)
+	// Even a folder that exists may not be durable: an earlier process may have been killed.
+	if !g.limits.hasFolder.Load() {
+		if err := vfs.MkdirAll(g.cfg.FS, g.cfg.Dir, 0o700); err != nil {
+			return err
 		}
+		g.limits.hasFolder.Store(true)
 	}
-	if err == nil {
-		err = g.cfg.FS.SyncDir(g.cfg.Dir)
+	// A crash may tear the file, but only while the state machine still has that state.
+	if err := vfs.WriteFile(g.cfg.FS, name, initial.Append(nil)); err != nil {
+		return err
 	}
-	return err
+	return g.cfg.FS.SyncDir(g.cfg.Dir)
 }

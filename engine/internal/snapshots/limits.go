@@ -30,6 +30,7 @@ type Limits struct {
 	awaitedRate                   *rate.Limiter                // for writing at the rate of sending
 	pace                          *shipment.Pace               // for the default rates
 	initial                       *slots.Slots                 // for saving initial states
+	hasFolder                     atomic.Bool                  // their folder is durable
 	lastOwn                       atomic.Pointer[writtenState] // see [Group.ownState]
 	// outgrown counts the groups whose log outgrows a snapshot. While there is one, writing has no
 	// rate limit.
