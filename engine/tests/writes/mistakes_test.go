@@ -148,7 +148,7 @@ func TestReadLogOfANodeInNoCluster(t *testing.T) {
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if entries, err := testbed.ReadAll(ctx, node, 1, node.Metrics().Commit); len(entries) > 0 || err != nil {
-		t.Errorf("%d entries, %v", len(entries), err)
+	if entries, err := testbed.ReadAll(ctx, node, 1, node.Metrics().Commit); len(entries) > 0 || !errors.Is(err, engine.ErrNoState) {
+		t.Errorf("got %d entries and %v, want ErrNoState", len(entries), err)
 	}
 }
