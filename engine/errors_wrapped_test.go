@@ -49,7 +49,7 @@ var transparentWrappers = []wrapFunc{
 	func(all []error) error { return errors.Join(all...) },
 	func(all []error) error { return fmt.Errorf("paying: %w", errors.Join(all...)) },
 	func(all []error) error { return fmt.Errorf("%w; then %w", all[0], errors.Join(all[1:]...)) },
-	func(all []error) error { return fmt.Errorf("%w: %w", io.EOF, errors.Join(all...)) },
+	func(all []error) error { return fmt.Errorf("%v: %w", io.EOF, errors.Join(all...)) },
 	func(all []error) error { return openList{attemptList{lastOnly{all}}} },
 }
 
@@ -198,6 +198,7 @@ func TestNotDoneNeedsTheEnginesEvidence(t *testing.T) {
 		{fmt.Errorf("%w; then %w", flattened, refusal), engine.ClassUnknown},
 		{fmt.Errorf("%w: %w", flattened, refusal), engine.ClassUnknown},
 		{fmt.Errorf("%w: %w", errors.New((&engine.UnknownError{LogID: engine.LogID{Index: 7}}).Error()), refusal), engine.ClassUnknown},
+		{fmt.Errorf("%w: %w", errors.New("Zeit abgelaufen"), refusal), engine.ClassUnknown},
 		{fmt.Errorf("%w: %w", refusal, reset), engine.ClassUnknown},
 		{fmt.Errorf("%w: %w", reset, refusal), engine.ClassUnknown},
 		{fmt.Errorf("%w: %w", context.Canceled, refusal), engine.ClassUnknown},
@@ -213,7 +214,7 @@ func TestNotDoneNeedsTheEnginesEvidence(t *testing.T) {
 		}
 	}
 	for _, err := range []error{
-		fmt.Errorf("%w: %w", errors.New("payment failed"), refusal),
+		fmt.Errorf("%v: %w", errors.New("payment failed"), refusal),
 		fmt.Errorf("%w: node 2: %w", engine.ErrMembership, reset),
 		errors.Join(refusal, nil, &engine.ContextError{Err: context.Canceled}),
 	} {

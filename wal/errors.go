@@ -1,6 +1,10 @@
 package wal
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/millrace/millrace/internal/fate"
+)
 
 // ErrPoisoned is wrapped by all errors that the log returns after a failed write or sync. The error
 // also wraps the cause, for example syscall.ENOSPC for a full disk. Writes that were not yet
@@ -10,12 +14,12 @@ var ErrPoisoned = errors.New("log stopped after a failed write or sync")
 
 // ErrIdentity is wrapped by [Open] if the directory belongs to another node or cluster, or has
 // another format version. Open changes nothing in that case. Correct the configuration.
-var ErrIdentity = errors.New("data directory mismatch")
+var ErrIdentity = fate.New(fate.Refused, "data directory mismatch")
 
 // ErrNoLog is wrapped by [Open] if the directory has an identity, but its subdirectory "wal" has no
 // log files. That is not damage: most likely a volume is not mounted yet. Open changes nothing in
 // that case. Mount the volume.
-var ErrNoLog = errors.New("log is missing")
+var ErrNoLog = fate.New(fate.Refused, "log is missing")
 
 // ErrClosed is wrapped by calls after Close, and by reads that Close interrupts.
 var ErrClosed = errors.New("log is closed")

@@ -1,17 +1,17 @@
 package contract
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/cause"
+	"github.com/millrace/millrace/internal/fate"
 )
 
 // ErrBusy is matched by every [BusyError] and [OverloadError].
-var ErrBusy = errors.New("busy")
+var ErrBusy = fate.New(fate.Retry, "busy")
 
 // BusyError is an [ErrBusy] that names the limit.
 type BusyError struct {
@@ -23,6 +23,9 @@ type BusyError struct {
 func (e *BusyError) Error() string {
 	return fmt.Sprintf("%s holds %d of %d bytes: busy", e.What, e.Bytes, e.Limit)
 }
+
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*BusyError) Outcome() fate.NotDone { return fate.Retry }
 
 // Is reports that the error is [ErrBusy].
 func (e *BusyError) Is(target error) bool { return target == ErrBusy }
@@ -55,11 +58,14 @@ func (e *OverloadError) Error() string {
 		e.Needs.Round(time.Millisecond), e.Left.Round(time.Millisecond))
 }
 
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*OverloadError) Outcome() fate.NotDone { return fate.Retry }
+
 // Is reports that the error is [ErrBusy].
 func (e *OverloadError) Is(target error) bool { return target == ErrBusy }
 
 // ErrStopped is wrapped by the errors of a node that has stopped.
-var ErrStopped = errors.New("stopped")
+var ErrStopped = fate.New(fate.Stopped, "stopped")
 
 // ContextError means that the context ended before the call started any work, so nothing happened.
 // Within an [UnknownError], it says what the call was waiting for. errors.Is and errors.As find the
@@ -86,6 +92,9 @@ func (e *ContextError) Error() string {
 	}
 	return s
 }
+
+// Outcome tells ClassOf and FateOf: ClassContext, and not done.
+func (*ContextError) Outcome() fate.NotDone { return fate.Context }
 
 // Unwrap returns the context's error and its cause. The cause may be the error of another call, so
 // errors.As doesn't find the parts of it that say what became of that call.
@@ -116,8 +125,14 @@ func (e *UnknownError) Error() string {
 	return fmt.Sprintf("outcome of entry %v unknown: %v", e.LogID, e.Cause)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *UnknownError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*UnknownError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*UnknownError) InCause() error { return nil }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *UnknownError) Is(target error) bool { return target == fate.Unknown{} }
 
 // Unwrap returns the cause.
 func (e *UnknownError) Unwrap() error { return e.Cause }
@@ -134,6 +149,9 @@ func (e *ConfigError) Error() string {
 	return fmt.Sprintf("config: %s is %s, want %s", e.Field, brief.Value(e.Value), e.Want)
 }
 
+// Outcome tells ClassOf and FateOf: ClassRefused, and not done.
+func (*ConfigError) Outcome() fate.NotDone { return fate.Refused }
+
 // ArgumentError says which argument of a Call is invalid, its Value, and what is expected (Want).
 // Nothing was done.
 type ArgumentError struct {
@@ -147,8 +165,11 @@ func (e *ArgumentError) Error() string {
 	return fmt.Sprintf("%s with %s, want %s", e.Call, brief.Value(e.Value), e.Want)
 }
 
+// Outcome tells ClassOf and FateOf: ClassRefused, and not done.
+func (*ArgumentError) Outcome() fate.NotDone { return fate.Refused }
+
 // ErrPurged is wrapped by a [PurgedError].
-var ErrPurged = errors.New("purged")
+var ErrPurged = fate.New(fate.Changed, "purged")
 
 // PurgedError is the last error of Raft.ReadLog or StoppedNode.ReadLog if a requested entry is
 // no longer in the log. Continue at First, or read the state.
@@ -165,6 +186,12 @@ func (e *PurgedError) Error() string {
 	}
 	return fmt.Sprintf("entry %d is %v: the log has committed entries %d to %d", e.Index, ErrPurged, e.First, e.Last)
 }
+
+// Outcome tells ClassOf and FateOf: ClassChanged, and not done.
+func (*PurgedError) Outcome() fate.NotDone { return fate.Changed }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*PurgedError) InCause() error { return nil }
 
 // Unwrap returns [ErrPurged].
 func (e *PurgedError) Unwrap() error { return ErrPurged }

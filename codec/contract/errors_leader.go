@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/brief"
-	"github.com/millrace/millrace/internal/cause"
+	"github.com/millrace/millrace/internal/fate"
 )
 
 // NotLeaderError is returned by a node that is not the leader. Nothing was proposed; ask the
@@ -41,6 +41,9 @@ func (e *NotLeaderError) Error() string {
 		brief.Member(e.Node, e.Group), e.Leader.ID, e.Leader.Address)
 }
 
+// Outcome tells ClassOf and FateOf: ClassLeader, and not done.
+func (*NotLeaderError) Outcome() fate.NotDone { return fate.Leader }
+
 // LeadershipError is returned for a proposal whose Proposal.IfLeader is not this node's
 // leadership. Nothing was proposed. Any state that the caller keeps for that leadership is out of
 // date.
@@ -57,6 +60,9 @@ func (e *LeadershipError) Error() string {
 	return fmt.Sprintf("%s does not lead under %v; its vote is %v", brief.Member(e.Node, e.Group), e.Want, e.Vote)
 }
 
+// Outcome tells ClassOf and FateOf: ClassChanged, and not done.
+func (*LeadershipError) Outcome() fate.NotDone { return fate.Changed }
+
 // ForwardError is the error that another node returned for a forwarded proposal. By itself, it
 // means that the proposal was rejected and had no effect. Wrapped in an [UnknownError], it means
 // that the other node doesn't know the outcome.
@@ -67,6 +73,9 @@ type ForwardError struct {
 
 // Error returns the node and its message.
 func (e *ForwardError) Error() string { return fmt.Sprintf("node %d: %s", e.Node, e.Text) }
+
+// Outcome tells ClassOf and FateOf: ClassRefused, and not done.
+func (*ForwardError) Outcome() fate.NotDone { return fate.Refused }
 
 // QuorumError means that a leader got too few responses from voters to confirm that it is still the
 // leader. If a read returns it, nothing was read; retry on any node. If it is the cause of an
@@ -96,6 +105,9 @@ func (e *QuorumError) Error() string {
 	return s
 }
 
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*QuorumError) Outcome() fate.NotDone { return fate.Retry }
+
 // Unwrap returns the cause.
 func (e *QuorumError) Unwrap() error { return e.Cause }
 
@@ -111,8 +123,11 @@ func (e *DiskStallError) Error() string {
 	return fmt.Sprintf("the disk of node %d has flushed nothing for %v", e.Node, e.Waits)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *DiskStallError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*DiskStallError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *DiskStallError) Is(target error) bool { return target == fate.Unknown{} }
 
 // ApplyStallError is the cause of an [UnknownError] if the leader gave up its leadership because
 // its state machine applied nothing for Config.DiskStallTimeout.
@@ -127,8 +142,11 @@ func (e *ApplyStallError) Error() string {
 		e.Waits, e.Node)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *ApplyStallError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*ApplyStallError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *ApplyStallError) Is(target error) bool { return target == fate.Unknown{} }
 
 // StagedError ends a membership change that has added the new voters as learners but not yet made
 // them voters.
@@ -146,6 +164,12 @@ func (e *StagedError) Error() string {
 	return fmt.Sprintf("nodes %v were added as learners by entry %v and are not voters yet; "+
 		"repeat the call to continue, or remove them: %v", e.Learners, e.LogID, e.Cause)
 }
+
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*StagedError) Outcome() fate.NotDone { return fate.Retry }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*StagedError) InCause() error { return nil }
 
 // Unwrap returns the cause.
 func (e *StagedError) Unwrap() error { return e.Cause }
@@ -174,8 +198,14 @@ func (e *TransferError) Error() string {
 	return fmt.Sprintf("leadership was not transferred to %s: %s: %v", target, leader, e.Cause)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *TransferError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*TransferError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*TransferError) InCause() error { return nil }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *TransferError) Is(target error) bool { return target == fate.Unknown{} }
 
 // Unwrap returns the cause.
 func (e *TransferError) Unwrap() error { return e.Cause }
@@ -194,6 +224,9 @@ func (e *LagError) Error() string {
 	return fmt.Sprintf("%s has applied entries up to %d, but the read needs those up to %d: %v",
 		brief.Member(e.Node, e.Group), e.Applied, e.Index, e.Cause)
 }
+
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*LagError) Outcome() fate.NotDone { return fate.Retry }
 
 // Unwrap returns the cause.
 func (e *LagError) Unwrap() error { return e.Cause }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/internal/cause"
+	"github.com/millrace/millrace/internal/fate"
 )
 
 // SessionID identifies a session. It is unique across clusters.
@@ -32,8 +32,14 @@ func (e *SessionExpiredError) Error() string {
 	return fmt.Sprintf("session %d is unknown: it was closed, or evicted for newer ones; open a new one", e.Session)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *SessionExpiredError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*SessionExpiredError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause returns what stays true in the cause of a [ContextError]: all but NoEffect.
+func (e *SessionExpiredError) InCause() error { return &SessionExpiredError{Session: e.Session} }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *SessionExpiredError) Is(target error) bool { return target == fate.Unknown{} }
 
 // AppliedError is returned for a command that took effect once, but whose result is no longer
 // cached. Don't retry it under another serial number. A node with an [OnDisk] state machine also
@@ -52,8 +58,14 @@ func (e *AppliedError) Error() string {
 	return fmt.Sprintf("command %d of session %d was applied as %v, but its answer is no longer stored: it exceeded SessionBytesMax, or the node keeps its state on disk and crashed since; don't repeat it", e.Serial, e.Session, e.LogID)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *AppliedError) Is(target error) bool { return target == cause.ErrDone }
+// Outcome tells FateOf that the call took effect.
+func (*AppliedError) Outcome() fate.Done { return fate.Done{} }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*AppliedError) InCause() error { return nil }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *AppliedError) Is(target error) bool { return target == fate.Done{} }
 
 // SerialReusedError is returned for a command whose serial number has already taken effect with
 // other data. This data was not applied. The error has the result of the command that was.
@@ -80,8 +92,14 @@ func (e *SerialReusedError) Error() string {
 		"if this is a retry, it is done, and otherwise it needs a new serial", e.Serial, e.Session, e.LogID)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *SerialReusedError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*SerialReusedError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*SerialReusedError) InCause() error { return nil }
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *SerialReusedError) Is(target error) bool { return target == fate.Unknown{} }
 
 // SessionAnsweredError is returned for a command that is no longer open: it has completed or was
 // abandoned. The last attempt had no effect. NoEffect says the same of all attempts of this call,
@@ -99,8 +117,16 @@ func (e *SessionAnsweredError) Error() string {
 	return fmt.Sprintf("command %d of session %d: the client has already acknowledged the answers up to %d", e.Serial, e.Session, e.Answered)
 }
 
-// Is lets engine.FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *SessionAnsweredError) Is(target error) bool { return target == cause.ErrUnknown }
+// Outcome tells FateOf that the call may take effect.
+func (*SessionAnsweredError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause returns what stays true in the cause of a [ContextError]: all but NoEffect.
+func (e *SessionAnsweredError) InCause() error {
+	return &SessionAnsweredError{Session: e.Session, Serial: e.Serial, Answered: e.Answered}
+}
+
+// Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
+func (e *SessionAnsweredError) Is(target error) bool { return target == fate.Unknown{} }
 
 // OpenCommandError is returned for a session's command whose outcome is unknown, after this attempt
 // or an earlier one. Propose it again with Session.Retry, on any node, or abandon it with
@@ -116,8 +142,14 @@ func (e *OpenCommandError) Error() string {
 	return fmt.Sprintf("command %d of session %d is open: %v", e.Serial, e.Session, e.Cause)
 }
 
+// Outcome tells FateOf that the call may take effect.
+func (*OpenCommandError) Outcome() fate.Unknown { return fate.Unknown{} }
+
+// InCause hides the error in the cause of a [ContextError], where it belongs to another call.
+func (*OpenCommandError) InCause() error { return nil }
+
 // Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
-func (e *OpenCommandError) Is(target error) bool { return target == cause.ErrUnknown }
+func (e *OpenCommandError) Is(target error) bool { return target == fate.Unknown{} }
 
 // Unwrap returns the cause.
 func (e *OpenCommandError) Unwrap() error { return e.Cause }

@@ -67,7 +67,7 @@ func checkImports(t *tree, allowed map[string][]string) []string {
 		}
 		for _, p := range imports(s.file) {
 			target, ok := inside(p)
-			if !ok || (s.test() && (target == s.folder() || target == "internal/testenv")) {
+			if !ok || target == "internal/fate" || (s.test() && (target == s.folder() || target == "internal/testenv")) {
 				continue
 			}
 			allows := func(pattern string) bool { return matches(pattern, target) }

@@ -18,8 +18,8 @@ var belowEngine = []string{"codec/...", "internal/...", "netio/...", "pipeline",
 func withLowerLayers(patterns ...string) []string { return slices.Concat(patterns, belowEngine) }
 
 // mayImport says which packages of this module each subtree may import, in tests too. "x/..." means
-// x and everything below it. The narrowest match counts, and "!x" takes x out again. All tests may
-// also import internal/testenv.
+// x and everything below it. The narrowest match counts, and "!x" takes x out again. All packages may
+// also import internal/fate, and all tests internal/testenv.
 var mayImport = map[string][]string{
 	".": {},
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/internal/fate"
 )
 
 // errPoolClosed is returned by [Pool.Do] after [Pool.Close]. Nothing was written.
@@ -18,4 +19,4 @@ var errUnusedSession = errors.New("an unused session was not closed within Forwa
 var errPoolTooLate = fmt.Errorf("too little time is left for a write: %w", contract.ErrBusy)
 
 // ErrInFlight is documented in package engine.
-var ErrInFlight = errors.New("another call is waiting for its answer")
+var ErrInFlight = fate.New(fate.Retry, "another call is waiting for its answer")

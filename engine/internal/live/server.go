@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/brief"
 	"github.com/millrace/millrace/internal/calls"
 	"github.com/millrace/millrace/internal/cause"
+	"github.com/millrace/millrace/internal/fate"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -174,6 +175,9 @@ func (srv *Server) AwaitNewer(quit context.Context, now *Status) bool {
 type CallsMaxError struct{ text string }
 
 func (e *CallsMaxError) Error() string { return e.text }
+
+// Outcome tells ClassOf and FateOf: ClassRetry, and not done.
+func (*CallsMaxError) Outcome() fate.NotDone { return fate.Retry }
 
 func (e *CallsMaxError) Unwrap() error { return contract.ErrBusy }
 

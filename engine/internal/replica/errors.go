@@ -5,11 +5,12 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/internal/fate"
 )
 
 // ErrLostLeadership is the cause for proposals that a leader accepted but had not committed when it
 // lost its leadership.
-var ErrLostLeadership = errors.New("this node lost its leadership")
+var ErrLostLeadership error = fate.Label("this node lost its leadership")
 
 // ErrTransferEnded is the cause in a [contract.TransferError] when the leader gave up the transfer.
 var ErrTransferEnded = errors.New("the target refused or did not take over in time")

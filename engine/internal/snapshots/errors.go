@@ -1,12 +1,16 @@
 package snapshots
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/millrace/millrace/internal/fate"
+)
 
 // Package engine exports these errors and documents them for callers.
 var (
-	ErrNothingApplied  = errors.New("no entry has been applied yet")
-	ErrRestoreGivenUp  = errors.New("the restore was abandoned")
-	ErrRestoreMismatch = errors.New("the received state does not match the announced one")
+	ErrNothingApplied  = fate.New(fate.Retry, "no entry has been applied yet")
+	ErrRestoreGivenUp  = fate.New(fate.Changed, "the restore was abandoned")
+	ErrRestoreMismatch = fate.New(fate.Broken, "the received state does not match the announced one")
 )
 
 // errRestoring is why no snapshot was taken at an entry. The next one is taken after the restore.
@@ -23,4 +27,4 @@ var errOtherImport = errors.New("it is an import, and the cluster began with ano
 
 // ErrKept is wrapped by [Config.Remove] if the system refuses to delete a file. Call it again
 // before the group is used.
-var ErrKept = errors.New("a file could not be deleted")
+var ErrKept error = fate.Label("a file could not be deleted")

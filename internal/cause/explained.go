@@ -1,16 +1,7 @@
 package cause
 
 import (
-	"errors"
 	"fmt"
-)
-
-// A foreign wrapper may pass on errors.Is and nothing else. Through it, a write that timed out
-// would look like its cause alone, which had no effect. So each error after which a call has, or
-// may have, taken effect also matches one of these targets. No call returns them.
-var (
-	ErrUnknown = errors.New("the call may take effect")
-	ErrDone    = errors.New("the call took effect")
 )
 
 // Explained is an error of one call, followed by its cause. Unlike in a list of attempts, only the
