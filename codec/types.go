@@ -196,7 +196,7 @@ type Entry struct {
 	ID   LogID
 	Kind EntryKind // always EntryNormal for a state machine
 	// RuleVersion is the version of the rules under which the entry must be applied. Only a state
-	// machine gets it: see Versioned in package contract. Frames don't contain it.
+	// machine gets it: see Versioned in package engine. Frames don't contain it.
 	RuleVersion RuleVersion
 	Data        []byte // the proposal
 	// Time is the leader's time when it proposed the entry, in UTC and whole milliseconds. Every

@@ -29,9 +29,8 @@
 //   - [Snapshotter] is a state machine that can be saved. Without it, the log grows forever.
 //   - [Raft.Close] stops the node. Stop your server first, and then close the pool.
 //
-// What a program implements or receives, such as StateMachine, Result, the events and most errors,
-// is declared in package [contract]. Read its methods and fields there; this package has the same
-// names for them.
+// Package engine/storagetest tests a state machine against its rules. The events and most errors are
+// declared in package [contract]. Read their fields there; this package has the same names for them.
 //
 // A server usually needs three more. [Config].CallsMax limits the calls that wait in an overloaded
 // node, [Raft.WaitApplied] lets a client read its own writes on any node, and [SnapshotFunc] turns

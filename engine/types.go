@@ -13,80 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 )
 
-// Interfaces that a program implements, and the values that pass through them. Package
-// engine/storagetest tests implementations of state machines and logs.
-type (
-	// StateMachine is the program's replicated state, and the one interface that every program
-	// implements. [contract.StateMachine] has the methods and their rules.
-	StateMachine = contract.StateMachine
-
-	// Snapshotter is a [StateMachine] that can save and load its state. [contract.Snapshotter] has
-	// the methods and their rules.
-	Snapshotter = contract.Snapshotter
-
-	// SnapshotSource is the state that [Snapshotter].Snapshot captured. [contract.SnapshotSource]
-	// has the methods and their rules.
-	SnapshotSource = contract.SnapshotSource
-
-	// OnDisk is a [Snapshotter] that stores its state on disk, such as a database.
-	// [contract.OnDisk] has the methods and their rules.
-	OnDisk = contract.OnDisk
-
-	// BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it
-	// applies further entries. [contract.BackgroundSyncer] has the methods and their rules.
-	BackgroundSyncer = contract.BackgroundSyncer
-
-	// SizeEstimator is an [OnDisk] state machine that knows about how large its state is.
-	// [contract.SizeEstimator] has the methods and their rules.
-	SizeEstimator = contract.SizeEstimator
-
-	// Adopter is an [OnDisk] state machine that can load the state of another cluster, which
-	// [Import], [ImportState] and [Raft.Restore] require. [contract.Adopter] has the methods and
-	// their rules.
-	Adopter = contract.Adopter
-
-	// StateChecker is a [Snapshotter] that can check whether it could load a state; see
-	// [Raft.Restore]. [contract.StateChecker] has the methods and their rules.
-	StateChecker = contract.StateChecker
-
-	// Digester is a [StateMachine] whose state can be compared between nodes; see [Config].Compare.
-	// [contract.Digester] has the methods and their rules.
-	Digester = contract.Digester
-
-	// Ticker is a [StateMachine] that receives the time once per [Config].EntryTime interval,
-	// regardless of other writes, so that deadlines also expire in an idle cluster.
-	// [contract.Ticker] has the methods and their rules.
-	Ticker = contract.Ticker
-
-	// Versioned is a [StateMachine] whose rules have changed. [contract.Versioned] has the methods
-	// and their rules.
-	Versioned = contract.Versioned
-
-	// ProposalChecker is a [StateMachine] that can refuse a command before it is proposed.
-	// [contract.ProposalChecker] has the methods and their rules.
-	ProposalChecker = contract.ProposalChecker
-
-	// Comparison selects what nodes compare to detect state machines that differ; see
-	// [Config].Compare. [contract.Comparison] has the details.
-	Comparison = contract.Comparison
-
-	// Entry is a committed entry: its ID, its Data and its Time. [codec.Entry] has the details.
-	Entry = codec.Entry
-
-	// Result is the result of a proposal. [contract.Result] has the details.
-	Result = contract.Result
-
-	// Log is a durable log that replaces the write-ahead log; see [Config]. [contract.Log] has the
-	// methods and their rules.
-	Log = contract.Log
-
-	// GroupLog is one group's part of a [Log]. [contract.GroupLog] has the methods and their rules.
-	GroupLog = contract.GroupLog
-
-	// Transport carries packets between nodes in place of TCP; see [Config]. [contract.Transport]
-	// has the methods and their rules.
-	Transport = contract.Transport
-)
+// Comparison selects what nodes compare to detect state machines that differ; see [Config].Compare.
+type Comparison = contract.Comparison
 
 // Aliases for types in package codec, so that a program needs no other import.
 type (

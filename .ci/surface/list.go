@@ -83,6 +83,10 @@ func (l *lister) text(t types.Type) string {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		name, known := l.names[t.Obj()]
+		if known && types.IsInterface(t) {
+			// Programs can't tell it from an alias of an interface with the same methods.
+			return l.text(t.Underlying())
+		}
 		if !known {
 			name, _, _ = strings.Cut(types.TypeString(t, (*types.Package).Name), "[")
 		}

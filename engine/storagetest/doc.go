@@ -16,7 +16,7 @@
 //
 // The optional functions of a place enable further cases: Crash enables power cuts, and Fail and
 // Repair enable storage errors. So do the optional interfaces of a state machine:
-// [contract.Snapshotter], [contract.OnDisk], [contract.BackgroundSyncer] and [contract.Adopter].
+// engine.Snapshotter, engine.OnDisk, engine.BackgroundSyncer and engine.Adopter.
 // A case that doesn't apply is skipped, and says why.
 //
 //	LogConfig.New --> place --Open--> log <--Submit, Frame, ReadFrame-- case

@@ -15,7 +15,7 @@ import (
 
 // MachinePlace is the storage of one state machine.
 type MachinePlace struct {
-	// Open creates an empty state machine. If a [contract.OnDisk] used this storage before, Open
+	// Open creates an empty state machine. If a engine.OnDisk used this storage before, Open
 	// returns one with the state that it made durable. Required.
 	Open func() (contract.StateMachine, error)
 	// Close, if not nil, closes a state machine before the storage is opened again. If it is nil,
@@ -48,8 +48,8 @@ type MachineConfig struct {
 }
 
 // StateMachine tests a state machine. Every case is a subtest of t; the package comment lists the
-// requirements. The cases for a [contract.Snapshotter], a [contract.OnDisk], a
-// [contract.BackgroundSyncer] and a [contract.Adopter] run if it is one.
+// requirements. The cases for a engine.Snapshotter, a engine.OnDisk, a
+// engine.BackgroundSyncer and a engine.Adopter run if it is one.
 //
 // Entries have no Time here, and Tick is not called. [Simulate] tests state machines that use them.
 func StateMachine(t *testing.T, c MachineConfig) {

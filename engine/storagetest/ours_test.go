@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// fileLog and memoryLog turn this module's logs into a [contract.Log], as package engine does.
+// fileLog and memoryLog turn this module's logs into a engine.Log, as package engine does.
 type fileLog struct{ *wal.Log }
 
 func (l fileLog) Group(id codec.GroupID, flushed func(uint64, error)) (contract.GroupLog, codec.LogState, error) {

@@ -23,7 +23,7 @@ type Simulation struct {
 	Command func(r *rand.Rand) []byte
 	// Old, if not nil, returns a state machine of an earlier version. Nodes then run either
 	// version, as during an upgrade, and load each other's snapshots. Command must return commands
-	// that both know. If the new one is [contract.Versioned], its rules take effect once all nodes
+	// that both know. If the new one is engine.Versioned, its rules take effect once all nodes
 	// run it, and a node can't go back from then on. If it has dropped versions, the clusters begin at
 	// its oldest one.
 	//
@@ -36,7 +36,7 @@ type Simulation struct {
 	Seed uint64
 
 	// Storage creates empty storage for one node, in place of New; the function for
-	// [MachineConfig].New will do. A [contract.OnDisk] keeps its state there when its node
+	// [MachineConfig].New will do. A engine.OnDisk keeps its state there when its node
 	// restarts. If the place has a Crash function, nodes also lose power. The directories and
 	// cleanup functions of t last until the end of one run.
 	Storage func(t testing.TB) MachinePlace
@@ -51,16 +51,16 @@ type Simulation struct {
 
 // Simulate tests a state machine in simulated clusters of three nodes, which run the code of real
 // ones. They lose messages, crash, start again, and take and load snapshots. Every node must give
-// the same answers, and the same digests if the state machine is a [contract.Digester]. If one does
+// the same answers, and the same digests if the state machine is a engine.Digester. If one does
 // not, the test fails with the broken rule, and the shortest history found that breaks it.
 //
 // Time is virtual. Entries have a Time, as on nodes with engine.Config.EntryTime, and time.Now
 // returns the cluster's time. A run depends on its seed alone, if the functions in s do. A
-// [contract.Ticker] gets a tick whenever no client writes for a while. To find uses of time.Now in
+// engine.Ticker gets a tick whenever no client writes for a while. To find uses of time.Now in
 // the state machine, every tenth run is repeated with the same commands and a later time.Now. The
 // answers must not change.
 //
-// Give a [contract.OnDisk] its Storage. Simulate then also checks the IDs that Sync and Applied
+// Give a engine.OnDisk its Storage. Simulate then also checks the IDs that Sync and Applied
 // return, and the state after each restart. With New, which must return it empty, it loses its
 // state at a restart like one in memory, and only Sync is checked.
 //

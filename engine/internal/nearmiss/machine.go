@@ -193,7 +193,7 @@ func hiddenBy(sm contract.StateMachine, f feature) nearMiss {
 	}
 	if i := slices.IndexFunc(wrapped, f.declaredBy); i >= 0 {
 		miss.problems = []string{fmt.Sprintf("it hides %s of the %v that it wraps; if it only refers to that, tag the field %s",
-			strings.Join(f.methods, " and "), wrapped[i], notWrapped)}
+			strings.Join(f.methods, " and "), nameOf(wrapped[i]), notWrapped)}
 	}
 	return miss
 }

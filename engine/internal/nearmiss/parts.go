@@ -29,7 +29,7 @@ type part struct {
 }
 
 // These list every optional method that the engine looks for. A test compares them with the table
-// in package contract.
+// in package engine.
 var (
 	logPart = part{is: reflect.TypeFor[contract.Log](), adapted: walLogs, features: []feature{
 		featureOf[optional.GroupLister]("groups that are not open are unknown, and a removal is not finished at the next start"),
@@ -113,8 +113,8 @@ func (p part) warn(value any, log *slog.Logger) {
 		}
 	}
 	if len(hidden) > 0 {
-		problems = append(problems, fmt.Sprintf("it hides %s of the %v that it wraps; the documentation of package contract "+
-			"says what is lost without each", strings.Join(hidden, ", "), hiddenIn))
+		problems = append(problems, fmt.Sprintf("it hides %s of the %v that it wraps; the documentation of engine.Log and engine.Transport "+
+			"says what is lost without each", strings.Join(hidden, ", "), nameOf(hiddenIn)))
 	}
 	if len(problems) > 0 {
 		log.Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods",

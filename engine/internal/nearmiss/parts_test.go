@@ -25,7 +25,7 @@ var parts = []part{logPart, groupLogPart, transportPart}
 
 func TestDocListsOptionalMethods(t *testing.T) {
 	docs := map[string]string{}
-	files := parseDir(t, "../../../codec/contract")
+	files := parseDir(t, "../..")
 	for _, f := range files {
 		eachType(f, func(spec *ast.TypeSpec, doc string) { docs[spec.Name.Name] = doc })
 	}
@@ -34,8 +34,9 @@ func TestDocListsOptionalMethods(t *testing.T) {
 		for _, f := range p.features {
 			table += fmt.Sprintf("\t%s\n\t    %s\n", strings.Join(f.methods, "\n\t"), f.without)
 		}
-		if !strings.Contains(docs[p.is.Name()]+"\n", "\n\n"+table+"\n") {
-			t.Errorf("the comment of %s must have the table\n%s", p.is.Name(), table)
+		name := strings.TrimPrefix(nameOf(p.is), "engine.")
+		if !strings.Contains(docs[name]+"\n", "\n\n"+table+"\n") {
+			t.Errorf("the comment of %s must have the table\n%s", name, table)
 		}
 	}
 }

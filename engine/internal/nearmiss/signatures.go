@@ -1,9 +1,12 @@
 package nearmiss
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"sync"
+
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // signatureCache maps a reflect.Type to its [signatures]. A host checks the same few types for
@@ -63,3 +66,24 @@ func signatures(t reflect.Type) map[string]reflect.Type {
 	signatureCache.Store(t, found)
 	return found
 }
+
+// interfaceNames has the interfaces of package engine. They are aliases, whose names reflection can't see.
+var interfaceNames = map[reflect.Type]string{
+	reflect.TypeFor[contract.StateMachine]():     "engine.StateMachine",
+	reflect.TypeFor[contract.Snapshotter]():      "engine.Snapshotter",
+	reflect.TypeFor[contract.StateChecker]():     "engine.StateChecker",
+	reflect.TypeFor[contract.Ticker]():           "engine.Ticker",
+	reflect.TypeFor[contract.Versioned]():        "engine.Versioned",
+	reflect.TypeFor[contract.ProposalChecker]():  "engine.ProposalChecker",
+	reflect.TypeFor[contract.Digester]():         "engine.Digester",
+	reflect.TypeFor[contract.OnDisk]():           "engine.OnDisk",
+	reflect.TypeFor[contract.BackgroundSyncer](): "engine.BackgroundSyncer",
+	reflect.TypeFor[contract.SizeEstimator]():    "engine.SizeEstimator",
+	reflect.TypeFor[contract.Adopter]():          "engine.Adopter",
+	reflect.TypeFor[contract.Log]():              "engine.Log",
+	reflect.TypeFor[contract.GroupLog]():         "engine.GroupLog",
+	reflect.TypeFor[contract.Transport]():        "engine.Transport",
+}
+
+// nameOf returns a type's name as a program writes it.
+func nameOf(t reflect.Type) string { return cmp.Or(interfaceNames[t], t.String()) }

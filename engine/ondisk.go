@@ -1,9 +1,9 @@
-package contract
+package engine
 
 import (
 	"io"
 
-	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/codec/contract"
 )
 
 // OnDisk is a [Snapshotter] that stores its state on disk, such as a database. A node applies an
@@ -14,7 +14,7 @@ import (
 // node stops with a [StateMachineError].
 //
 // Package pebblestate, in examples/events, implements OnDisk for pebble. For any other database,
-// follow "Another database" in docs/guide.md, and store log IDs with AppendLogID.
+// follow "Another database" in docs/guide.md, and store log IDs with [AppendLogID].
 //
 // State machines with the following settings passed package storagetest, without power cuts; the
 // statements on those are from each database's documentation. With both, use one transaction for
@@ -32,20 +32,20 @@ import (
 // can't complete while a snapshot holds an older state. OFF can corrupt the file. In Snapshot,
 // begin a transaction and read the log ID in it: SQLite captures the state at the first read, not
 // at BEGIN.
-type OnDisk interface {
+type OnDisk = interface {
 	Snapshotter
 
 	// Applied returns the last entry that the stored state includes, or zero if there is none. The
 	// state and this log ID must change in the same atomic write. It is called once, when the node
 	// starts; Apply then continues after that entry.
-	Applied() (codec.LogID, error)
+	Applied() (LogID, error)
 
 	// Sync makes all applied entries durable, and returns the log ID of the last of those entries.
 	// After an error the node stops. It is called on the same goroutine as Apply, never at the same
-	// time. Raft.Close may call it, so close the database after the node. Apply may skip its own
+	// time. [Raft.Close] may call it, so close the database after the node. Apply may skip its own
 	// syncs only if the database stays consistent after a power failure without them, losing at
 	// most its newest writes. Pebble does; bbolt with NoSync does not, and can be corrupted.
-	Sync() (codec.LogID, error)
+	Sync() (LogID, error)
 }
 
 // BackgroundSyncer is an [OnDisk] state machine that can make its state durable while it applies
@@ -54,7 +54,7 @@ type OnDisk interface {
 // The node still calls Sync after Restore and Adopt, and when it closes with open sessions. A type
 // that wraps a BackgroundSyncer must forward StartSync; Open warns if it hides the method. If the
 // wrapper has a Sync of its own, its StartSync must make the same data durable.
-type BackgroundSyncer interface {
+type BackgroundSyncer = interface {
 	OnDisk
 
 	// StartSync begins what Sync does, and returns quickly. It is called on the same goroutine as
@@ -66,16 +66,16 @@ type BackgroundSyncer interface {
 	//
 	// wait is called once, on any goroutine, and must return even if no further entry is applied.
 	// For up to 10 s meanwhile, the node calls Apply, Tick, Snapshot and Digest; after that they
-	// wait, as they do for Sync. Sync, StartSync, Restore, Adopt and the end of Raft.Close always
+	// wait, as they do for Sync. Sync, StartSync, Restore, Adopt and the end of [Raft.Close] always
 	// wait for it.
 	//
 	// An error or a panic in either function stops the node with a [StateMachineError].
-	StartSync() (wait func() (codec.LogID, error), err error)
+	StartSync() (wait func() (LogID, error), err error)
 }
 
 // SizeEstimator is an [OnDisk] state machine that knows about how large its state is. A leader
-// keeps up to that much of its log for a member that reboots; see LogKeep.
-type SizeEstimator interface {
+// keeps up to that much of its log for a member that reboots; see [LogKeep].
+type SizeEstimator = interface {
 	OnDisk
 
 	// EstimateStateBytes returns the approximate size of a snapshot, such as that of the database's
@@ -86,12 +86,21 @@ type SizeEstimator interface {
 }
 
 // Adopter is an [OnDisk] state machine that can load the state of another cluster, which Import,
-// ImportState and Raft.Restore require.
-type Adopter interface {
+// [ImportState] and [Raft.Restore] require.
+type Adopter = interface {
 	OnDisk
 
 	// Adopt works like Restore, except that the log ID stored in r belongs to another log. Adopt
 	// must store its parameter at as the log ID instead, in the same atomic write as the state, and
 	// Applied must return it from then on.
-	Adopt(r io.Reader, at codec.LogID) error
+	Adopt(r io.Reader, at LogID) error
 }
+
+// The lower layers know these interfaces from package contract. This compiles only while both
+// declarations are identical.
+var (
+	_ *OnDisk           = (*contract.OnDisk)(nil)
+	_ *BackgroundSyncer = (*contract.BackgroundSyncer)(nil)
+	_ *SizeEstimator    = (*contract.SizeEstimator)(nil)
+	_ *Adopter          = (*contract.Adopter)(nil)
+)
