@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/live"
-	"github.com/millrace/millrace/internal/fault"
 )
 
 // Observer has callbacks that receive a node's timings. Each may be nil. Stages, SyncTime and
@@ -100,16 +99,3 @@ const (
 	// StageEnd is one more than the last stage.
 	StageEnd = contract.StageEnd
 )
-
-const stageIntervalDefault = 500 * time.Microsecond
-
-// checkStages validates Stages and StageInterval.
-func (c *Config) checkStages() error {
-	switch {
-	case c.Stages == nil && c.StageInterval != 0:
-		return fault.Config("StageInterval", c.StageInterval, "0 without Stages")
-	case c.StageInterval < 0:
-		return fault.Config("StageInterval", c.StageInterval, "a duration above 0")
-	}
-	return nil
-}

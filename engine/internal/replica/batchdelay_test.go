@@ -46,7 +46,7 @@ func (g *group) leadAt(t *testing.T, trip, sync time.Duration) delayed {
 	d := delayed{leader, t, g}
 	leader.syncing = true
 	leader.admitting.window = admission.Window{}
-	if leader.cfg.AdmitAll {
+	if leader.cfg.NoAdaptiveAdmission {
 		leader.admitting.window = admission.New(admission.Unlimited)
 	}
 	leader.admitting.window.NoteTrip(trip)

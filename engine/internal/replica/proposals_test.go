@@ -42,7 +42,7 @@ func compressingGroup(t *testing.T, size, unappliedBytesMax int) *group {
 		m.adjust = func(cfg *Config) {
 			cfg.Compression = codec.CompressionS2
 			cfg.UnappliedBytesMax = unappliedBytesMax
-			cfg.AdmitAll = true
+			cfg.NoAdaptiveAdmission = true
 		}
 		m.restart(func(*codec.LogState) {})
 	}

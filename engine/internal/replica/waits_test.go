@@ -45,7 +45,7 @@ func TestAppendsStopAtTheLimitForMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			// The admission window would hold the writes back before the limit is reached.
-			g, leader := ledWith(t, func(cfg *Config) { cfg.AdmitAll = true })
+			g, leader := ledWith(t, func(cfg *Config) { cfg.NoAdaptiveAdmission = true })
 			size := leader.cfg.FrameBytesMax
 			fit := leader.cfg.UnappliedBytesMax / size
 			before := leader.Status().LastLog.Index

@@ -34,12 +34,12 @@ type SenderConfig struct {
 	// Base is sent alone, without a file, to a witness, which has no state. ID then has only its
 	// log ID, and Open is nil. Nil for other peers.
 	Base *codec.LogBase
-	// ChunkBytes is the number of bytes per message, at most [codec.SnapshotChunkBytesMax].
-	ChunkBytes int
-	// WindowBytes bounds the bytes that are sent but not yet written by the peer. It is at least
-	// ChunkBytes.
-	WindowBytes int
-	// Limit is shared by all senders of a node. Its burst must be at least ChunkBytes. Nil for no
+	// SnapshotChunkBytes is the number of bytes per message, at most [codec.SnapshotChunkBytesMax].
+	SnapshotChunkBytes int
+	// SnapshotWindowBytes bounds the bytes that are sent but not yet written by the peer. It is at
+	// least one chunk.
+	SnapshotWindowBytes int
+	// Limit is shared by all senders of a node. Its burst must be at least one chunk. Nil for no
 	// limit.
 	Limit *rate.Limiter
 	// Pace, if not nil, sets the rate instead of Limit.
@@ -219,7 +219,7 @@ func (s *Sender) send() (again time.Duration, err error) {
 	}
 	wait := s.ask()
 	switch {
-	case s.asking || s.sent-s.heldNow() >= int64(s.cfg.WindowBytes):
+	case s.asking || s.sent-s.heldNow() >= int64(s.cfg.SnapshotWindowBytes):
 		return wait, nil
 	case s.sent < s.readable:
 		return s.chunk()
@@ -317,7 +317,7 @@ func (s *Sender) ask() time.Duration {
 
 // chunk sends the next chunk, or returns how long the limit delays it.
 func (s *Sender) chunk() (again time.Duration, err error) {
-	n := int(min(int64(s.cfg.ChunkBytes), s.readable-s.sent))
+	n := int(min(int64(s.cfg.SnapshotChunkBytes), s.readable-s.sent))
 	if wait := s.throttle.Wait(s.now, n); wait > 0 {
 		return wait, nil
 	}

@@ -169,7 +169,7 @@ func senderConfig(l *link, id codec.SnapshotID) SenderConfig {
 	return SenderConfig{
 		Peer:   follower,
 		Header: codec.Message{Kind: codec.MessageSnapshot, Group: 1, Vote: vote, Log: id.Log, Mode: codec.SeveralLeadersPerTerm},
-		ID:     id, ChunkBytes: chunkBytes, WindowBytes: windowBytes, RetryMin: 50 * time.Millisecond, RetryMax: time.Second,
+		ID:     id, SnapshotChunkBytes: chunkBytes, SnapshotWindowBytes: windowBytes, RetryMin: 50 * time.Millisecond, RetryMax: time.Second,
 		SilenceMax: 20 * time.Second, Send: l.down, Ended: func(err error) { l.ended <- err }, Drive: Go, Now: time.Now,
 	}
 }

@@ -90,11 +90,11 @@ func (n *node) snapshotConfig() snapshots.Config {
 	h := &n.s.shape
 	sendRate, writeRate := n.s.snapshotRates()
 	cfg := snapshots.Config{
-		Node: n.id, Cluster: clusterID, Group: n.s.id, Witness: n.witness,
+		Node: n.id, ClusterID: clusterID, Group: n.s.id, Witness: n.witness,
 		NoInitial: h.snapshotEvery == math.MaxInt64,
 		Policy:    snapshots.Policy{Entries: uint64(h.snapshotEvery)}, Keep: snapshots.Keep{Entries: int64(n.snaps.keep), Bytes: math.MaxInt64, Ratio: 1},
-		Kept: snapshotsKept, SentMax: h.snapshotsSent, Compression: h.compression, ChunkBytes: h.pieceBytes, WindowBytes: h.piecesSent * h.pieceBytes,
-		SendRate: sendRate, WriteRate: writeRate, ReadRate: -1, ElectionTimeoutMax: 2 * h.timeout,
+		SnapshotsKept: snapshotsKept, SnapshotsSentMax: h.snapshotsSent, SnapshotCompression: h.compression, SnapshotChunkBytes: h.pieceBytes, SnapshotWindowBytes: h.piecesSent * h.pieceBytes,
+		SnapshotBytesPerSecond: sendRate, SnapshotWriteBytesPerSecond: writeRate, SnapshotReadBytesPerSecond: -1, ElectionTimeoutMax: 2 * h.timeout,
 		KeepsForMembers: n.keepsForMembers(), LogRoom: n.logRoom,
 	}
 	if !n.isLone() {

@@ -116,8 +116,8 @@ func (k *keeping) noteGiven(last codec.Index) {
 func (k *keeping) firstReplayed(stateBytes int64) codec.Index {
 	g := k.g
 	rate := shipment.RateLimited // processors and disks may not reach a higher setting
-	if g.cfg.SendRate > 0 {
-		rate = min(rate, g.cfg.SendRate)
+	if g.cfg.SnapshotBytesPerSecond > 0 {
+		rate = min(rate, g.cfg.SnapshotBytesPerSecond)
 	}
 	seconds := max(replayTimeMin.Seconds(), replayTransfers*float64(stateBytes)/float64(rate))
 	return k.applyTimes.behind(g.newest.Base.ID.Index, int64(min(seconds*1e6, 1<<62))) + 1

@@ -45,15 +45,15 @@ type Limits struct {
 // NewLimits returns the limits for one group, or for several with the same rates.
 func NewLimits(c *Config) *Limits {
 	l := &Limits{
-		writeRate:   shipment.NewLimit(c.WriteRate, c.ChunkBytes),
-		sendRate:    shipment.NewLimit(c.SendRate, c.ChunkBytes),
-		awaitedRate: shipment.NewLimit(c.SendRate, c.ChunkBytes),
-		readRate:    shipment.NewLimit(c.ReadRate, c.ChunkBytes),
+		writeRate:   shipment.NewLimit(c.SnapshotWriteBytesPerSecond, c.SnapshotChunkBytes),
+		sendRate:    shipment.NewLimit(c.SnapshotBytesPerSecond, c.SnapshotChunkBytes),
+		awaitedRate: shipment.NewLimit(c.SnapshotBytesPerSecond, c.SnapshotChunkBytes),
+		readRate:    shipment.NewLimit(c.SnapshotReadBytesPerSecond, c.SnapshotChunkBytes),
 		freeRate:    rate.NewLimiter(rate.Inf, c.FreeStepBytes),
-		pace:        shipment.NewPace(c.ChunkBytes),
+		pace:        shipment.NewPace(c.SnapshotChunkBytes),
 	}
-	if c.WriteRate >= 0 {
-		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.WriteRate, shipment.RateLimited), c.FreeStepBytes)))
+	if c.SnapshotWriteBytesPerSecond >= 0 {
+		l.freeRate.SetLimit(rate.Limit(max(cmp.Or(c.SnapshotWriteBytesPerSecond, shipment.RateLimited), c.FreeStepBytes)))
 	}
 	return l
 }
@@ -64,16 +64,16 @@ func HostLimits(c *Config, now shipment.Clock) *Limits {
 		// At a low rate a group waits long for each chunk, and must not count as stalled for that.
 		perChunk := 0.0
 		if rate > 0 {
-			perChunk = float64(c.ChunkBytes) / float64(rate) * float64(time.Second)
+			perChunk = float64(c.SnapshotChunkBytes) / float64(rate) * float64(time.Second)
 		}
 		return slots.New(max, stallTimeout+2*time.Duration(float64(max)*perChunk), now)
 	}
 	l := NewLimits(c)
-	l.Write = share(HostSlots, c.WriteRate)
-	l.Restore = share(HostSlots, c.ReadRate)
+	l.Write = share(HostSlots, c.SnapshotWriteBytesPerSecond)
+	l.Restore = share(HostSlots, c.SnapshotReadBytesPerSecond)
 	l.initial = share(initialWritesMax, 0)
 	l.Receive = share(HostSlots, 0)
-	l.Send = share(c.SentMax, c.SendRate)
+	l.Send = share(c.SnapshotsSentMax, c.SnapshotBytesPerSecond)
 	return l
 }
 
@@ -93,7 +93,7 @@ func (g *Group) askForSlot(t **slots.Ticket, of *slots.Slots) bool {
 // transferPace returns the pace that sets the rate of sending and receiving, or nil if that rate is
 // configured.
 func (g *Group) transferPace() *shipment.Pace {
-	if g.cfg.SendRate != 0 {
+	if g.cfg.SnapshotBytesPerSecond != 0 {
 		return nil
 	}
 	return g.limits.pace
@@ -101,7 +101,7 @@ func (g *Group) transferPace() *shipment.Pace {
 
 // writeThrottle returns a throttle for writing one snapshot.
 func (g *Group) writeThrottle() shipment.Throttle {
-	if g.cfg.WriteRate == 0 {
+	if g.cfg.SnapshotWriteBytesPerSecond == 0 {
 		return g.limits.pace.Throttle(shipment.Writing)
 	}
 	return shipment.Fixed(g.limits.writeRate)
@@ -112,8 +112,8 @@ func (g *Group) writeThrottle() shipment.Throttle {
 // snapshot can be taken meanwhile, and the state machine has to keep the captured state. Any
 // goroutine may call it.
 func (g *Group) writesAtSendRate(run *attempt) bool {
-	faster := g.cfg.SendRate < 0 || g.cfg.SendRate > shipment.RateLimited
-	if !faster || g.cfg.WriteRate != 0 {
+	faster := g.cfg.SnapshotBytesPerSecond < 0 || g.cfg.SnapshotBytesPerSecond > shipment.RateLimited
+	if !faster || g.cfg.SnapshotWriteBytesPerSecond != 0 {
 		return false
 	}
 	// A pace of 0 means that writing has no limit now, so the rate of sending could only lower it.
@@ -123,20 +123,20 @@ func (g *Group) writesAtSendRate(run *attempt) bool {
 // writeRate returns the current limit for writing snapshots in bytes per second, 0 for none.
 func (g *Group) writeRate() int64 {
 	switch {
-	case g.limits.outgrown.Load() > 0 || g.cfg.WriteRate < 0:
+	case g.limits.outgrown.Load() > 0 || g.cfg.SnapshotWriteBytesPerSecond < 0:
 		return 0
 	case g.create.running != nil && g.writesAtSendRate(g.create.running):
-		return int64(max(0, g.cfg.SendRate))
-	case g.cfg.WriteRate == 0:
+		return int64(max(0, g.cfg.SnapshotBytesPerSecond))
+	case g.cfg.SnapshotWriteBytesPerSecond == 0:
 		return g.limits.pace.Rate(g.env.Now())
 	}
-	return int64(g.cfg.WriteRate)
+	return int64(g.cfg.SnapshotWriteBytesPerSecond)
 }
 
 // noteWritten lets old snapshots be freed as fast as a new one was written, by default. Otherwise
 // they would pile up.
 func (g *Group) noteWritten(bytes int64, took time.Duration) {
-	if g.cfg.WriteRate == 0 && bytes > int64(g.cfg.FreeStepBytes) && took > 0 {
+	if g.cfg.SnapshotWriteBytesPerSecond == 0 && bytes > int64(g.cfg.FreeStepBytes) && took > 0 {
 		g.limits.freeRate.SetLimit(rate.Limit(max(shipment.RateLimited, float64(bytes)/took.Seconds())))
 	}
 }
@@ -179,7 +179,7 @@ func (g *Group) noteOutgrown() {
 		since = g.create.asked
 	}
 	grown, usual := g.sizes.total-since, max(g.cfg.Policy.Bytes, g.cfg.Keep.Bytes, g.size())
-	if run := g.create.running; run != nil && g.cfg.WriteRate == 0 {
+	if run := g.create.running; run != nil && g.cfg.SnapshotWriteBytesPerSecond == 0 {
 		run.due.Store(g.dueBytes(grown, usual))
 	}
 	switch outgrown := grown > max(usual, written); {

@@ -19,7 +19,7 @@ func TestLogOutgrowsASnapshot(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	run := &attempt{at: 100}
-	cfg := Config{WriteRate: mib, ChunkBytes: mib, Policy: Policy{Bytes: 8 * mib}, Keep: Keep{Bytes: 4 * mib}}
+	cfg := Config{SnapshotWriteBytesPerSecond: mib, SnapshotChunkBytes: mib, Policy: Policy{Bytes: 8 * mib}, Keep: Keep{Bytes: 4 * mib}}
 	g := &Group{
 		cfg: cfg, log: slog.New(slog.DiscardHandler), limits: NewLimits(&cfg),
 		member: &replica.Replica{}, create: creating{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: 16 * mib},
@@ -49,7 +49,7 @@ func TestDefaultWriterKeepsAheadOfTheLog(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	for _, c := range []struct{ newest, due int64 }{{0, 10 * mib}, {4 * mib, 2.5 * mib}, {64 * mib, 10 * mib}} {
-		run, cfg := &attempt{at: 100}, Config{ChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
+		run, cfg := &attempt{at: 100}, Config{SnapshotChunkBytes: mib, Policy: Policy{Bytes: 16 * mib}}
 		g := &Group{
 			cfg: cfg, limits: NewLimits(&cfg), env: Env{Now: func() time.Time { return time.Unix(1, 0) }},
 			create: creating{running: run}, sizes: newLogTotals(), newest: snapshot.Info{Size: c.newest},
@@ -74,7 +74,7 @@ func TestWritesOfPagesWaitBriefly(t *testing.T) {
 	for _, writeRate := range []int{0, 2 * mib} {
 		began := time.Unix(1, 0)
 		now, longest := began, time.Duration(0)
-		run, cfg := &attempt{}, Config{ChunkBytes: 256 << 10, WriteRate: writeRate}
+		run, cfg := &attempt{}, Config{SnapshotChunkBytes: 256 << 10, SnapshotWriteBytesPerSecond: writeRate}
 		g := &Group{cfg: cfg, limits: NewLimits(&cfg), env: Env{
 			Now: func() time.Time { return now },
 			Sleep: func(_ context.Context, d time.Duration) error {
@@ -109,7 +109,7 @@ func TestLogIsKeptForTheOwnRateLimit(t *testing.T) {
 		{-1, 100 * mib, 1, 0}, {10 * mib, 100 * mib, 2, 40}, {0, 64 * mib, 1, 4}, {0, 64 * mib, 2, 8},
 	} {
 		g := &Group{
-			cfg: Config{SendRate: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, send: sending{sends: make([]*send, c.peers)},
+			cfg: Config{SnapshotBytesPerSecond: c.sendRate}, newest: snapshot.Info{Size: 50 * mib}, send: sending{sends: make([]*send, c.peers)},
 			interval: lastInterval{bytesPerSecond: float64(c.logRate)},
 		}
 		if got := g.writtenWhileLimited() / (50 * mib); got != float64(c.snapshots) {

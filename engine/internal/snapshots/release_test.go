@@ -9,7 +9,7 @@ import (
 
 func TestClosedGroupGivesBackOnlyItsOwnShares(t *testing.T) {
 	t.Parallel()
-	l := NewLimits(&Config{ChunkBytes: 1 << 10})
+	l := NewLimits(&Config{SnapshotChunkBytes: 1 << 10})
 	busyGroup := func(bytes int64) *Group {
 		g := &Group{limits: l, outgrown: true}
 		g.keep.g, g.skip.g = g, g

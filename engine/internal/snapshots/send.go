@@ -31,7 +31,7 @@ const (
 	installTimeouts = 5
 )
 
-// sending sends snapshots to the peers that lack purged entries, at most [Config].SentMax at a
+// sending sends snapshots to the peers that lack purged entries, at most [Config].SnapshotsSentMax at a
 // time.
 //
 // Owner: the member's rounds.
@@ -248,7 +248,7 @@ func (ss *sending) startWaiting() {
 			}
 			info = d.info
 		}
-		if running >= g.cfg.SentMax {
+		if running >= g.cfg.SnapshotsSentMax {
 			// The stuck sender stops before this peer asks for a slot. If other groups get the
 			// slots, neither transfer runs for a while.
 			postponed := ss.postponeStuckSender()
@@ -339,7 +339,7 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 		}
 	}
 	sc := shipment.SenderConfig{
-		Peer: to, Header: header, ID: info.ID(), ChunkBytes: g.cfg.ChunkBytes, WindowBytes: g.cfg.WindowBytes,
+		Peer: to, Header: header, ID: info.ID(), SnapshotChunkBytes: g.cfg.SnapshotChunkBytes, SnapshotWindowBytes: g.cfg.SnapshotWindowBytes,
 		Limit: g.limits.sendRate, Pace: g.transferPace(),
 		RetryMin: shipRetryMin, RetryMax: shipRetryMax, SilenceMax: shipSilenceMax, Send: g.env.Send,
 		Open:  func() (shipment.File, error) { return g.store.OpenRaw(info) },
