@@ -1,13 +1,12 @@
 package netio
 
 import (
-	"context"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/codec"
+	"github.com/millrace/millrace/internal/logging"
 )
 
 // reporter logs at most one line per key and interval, so that a peer that fails ten times a second
@@ -16,23 +15,13 @@ import (
 // Owner: shared. A lock and not an owner, because every goroutine of the transport reports, rarely.
 type reporter struct {
 	log   *slog.Logger
-	mu    sync.Mutex
-	seen  map[string]*reported
-	swept time.Time
+	limit logging.Limiter
 
+	mu sync.Mutex
 	// newcomers counts the reports with a new cause and address. The first newcomersMax get a line
 	// of their own.
 	newcomers int
 	since     time.Time // when that count began
-}
-
-// reported is the history of one key.
-type reported struct {
-	at      time.Time     // when the last line was logged
-	tried   time.Time     // when the key was last reported, whether logged or skipped
-	pause   time.Duration // from the last line to the next
-	reason  string
-	skipped int // reports since the last line
 }
 
 const (
@@ -47,7 +36,7 @@ const (
 )
 
 func newReporter(log *slog.Logger) *reporter {
-	return &reporter{log: log, seen: make(map[string]*reported)}
+	return &reporter{log: log, limit: logging.Limiter{PauseMin: reportInterval, PauseMax: reportIntervalMax, KeysMax: reportKeysMax}}
 }
 
 // report logs the line unless one with the same key was logged within the interval. The next line
@@ -59,37 +48,7 @@ func (r *reporter) report(level slog.Level, key, message string, args ...any) {
 // reportNews is report with a reason: after a change of it, the line waits for at most
 // [reportInterval].
 func (r *reporter) reportNews(level slog.Level, key, reason, message string, args []any) {
-	if !r.log.Enabled(context.Background(), level) {
-		return // an invisible line must not suppress a visible one
-	}
-	r.mu.Lock()
-	now := time.Now()
-	last := r.seen[key]
-	if last != nil && last.reason != reason {
-		last.pause = min(last.pause, reportInterval)
-	}
-	if last != nil && now.Sub(last.at) < last.pause {
-		last.tried = now
-		last.skipped++
-		r.mu.Unlock()
-		return
-	}
-	if last == nil {
-		r.makeRoom(now)
-		last = new(reported)
-		r.seen[key] = last
-	}
-	if now.Sub(last.tried) >= reportInterval || last.reason != reason {
-		last.pause = 0 // the condition had ended
-	}
-	last.reason, last.tried = reason, now
-	last.pause = min(max(2*last.pause, reportInterval), reportIntervalMax)
-	if last.skipped > 0 {
-		args = append(args, "repeated", last.skipped)
-	}
-	last.at, last.skipped = now, 0
-	r.mu.Unlock()
-	r.log.Log(context.Background(), level, message, args...)
+	r.limit.Log(r.log, level, message, key, reason, args)
 }
 
 // reportRemote is report for events caused by a remote address; err may be nil. After
@@ -101,7 +60,7 @@ func (r *reporter) reportRemote(level slog.Level, cause Cause, remote string, er
 	}
 	key := cause.String() + " " + remote
 	r.mu.Lock()
-	if r.seen[key] == nil {
+	if !r.limit.Knows(key) {
 		if now := time.Now(); now.Sub(r.since) >= reportInterval {
 			r.newcomers, r.since = 0, now
 		}
@@ -112,25 +71,6 @@ func (r *reporter) reportRemote(level slog.Level, cause Cause, remote string, er
 	}
 	r.mu.Unlock()
 	r.reportNews(level, key, reason, message, append([]any{"remote", remote, "cause", cause}, args...))
-}
-
-// makeRoom limits the number of keys, because unknown peers influence some of them.
-func (r *reporter) makeRoom(now time.Time) {
-	if len(r.seen) < reportKeysMax {
-		return
-	}
-	// A sweep visits all keys. If every new key caused one, an unknown peer could keep this node
-	// busy.
-	if now.Sub(r.swept) >= time.Second {
-		maps.DeleteFunc(r.seen, func(_ string, last *reported) bool { return now.Sub(last.tried) >= reportInterval })
-		r.swept = now
-	}
-	for key := range r.seen {
-		if len(r.seen) < reportKeysMax {
-			return
-		}
-		delete(r.seen, key)
-	}
 }
 
 // reportShortage logs a shortage as defined by [isShortage], with one key for all failures, and

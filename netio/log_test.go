@@ -45,12 +45,6 @@ func TestReportsAreNotRepeated(t *testing.T) {
 		if n := log.count("said dial 2 x"); n != 4 {
 			t.Errorf("%d lines, want one for each return of the condition", n)
 		}
-		for i := range 10 * reportKeysMax {
-			say(fmt.Sprint("stranger ", i))
-		}
-		if len(r.seen) > reportKeysMax {
-			t.Errorf("%d keys remembered, limit %d", len(r.seen), reportKeysMax)
-		}
 	})
 }
 

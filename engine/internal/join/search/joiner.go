@@ -150,10 +150,10 @@ const (
 // run asks all addresses until the node belongs to a cluster.
 func (j *Joiner) run(ctx context.Context) {
 	defer close(j.done)
-	told := waitLog{log: j.cfg.Log, began: j.began, reasons: map[string]repetition{}}
+	told := newWaitLog(j.cfg.Log, j.began)
 	j.found(ctx)
 	for j.cfg.Shared.enter(ctx) {
-		pause, again := j.rounds(ctx, &told)
+		pause, again := j.rounds(ctx, told)
 		j.cfg.Shared.leave()
 		if !again {
 			return

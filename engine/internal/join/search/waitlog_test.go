@@ -6,12 +6,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace/millrace/internal/logging"
 )
 
 func TestReasonsThatTakeTurnsDoNotFloodTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lines strings.Builder
-		w := waitLog{log: slog.New(slog.NewTextHandler(&lines, nil)), began: time.Now(), reasons: map[string]repetition{}}
+		w := newWaitLog(slog.New(slog.NewTextHandler(&lines, nil)), time.Now())
 		reasons := []string{"first", "second"}
 		for time.Since(w.began) < time.Minute {
 			for _, reason := range reasons {
@@ -30,14 +32,14 @@ func TestReasonsThatTakeTurnsDoNotFloodTheLog(t *testing.T) {
 func TestReasonThatReturnsIsLoggedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lines strings.Builder
-		w := waitLog{log: slog.New(slog.NewTextHandler(&lines, nil)), began: time.Now(), reasons: map[string]repetition{}}
+		w := newWaitLog(slog.New(slog.NewTextHandler(&lines, nil)), time.Now())
 		for range 10 {
-			time.Sleep(repeatPauseMax)
+			time.Sleep(w.limit.PauseMax)
 			w.note("lasting", true)
 		}
 		w.note("passing", false)
 		lines.Reset()
-		time.Sleep(returnPauseMax)
+		time.Sleep(logging.Quiet)
 		if w.note("lasting", true); !strings.Contains(lines.String(), "awaits=lasting") {
 			t.Error("the last line still names the reason that has passed")
 		}
