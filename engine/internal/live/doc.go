@@ -16,7 +16,7 @@
 //     that wait for themselves
 //   - write.go, forward.go, read.go, applied.go and membership.go: the calls
 //   - log.go, snapshots.go and network.go with locator.go: the parts as the replica sees them
-//   - notice.go, logging.go, events.go and trace.go: reports
+//   - logging.go, events.go and trace.go: reports
 //   - owner.go and join.go: the shared parts, and how a node finds its cluster
 //   - host.go, hosted.go, commitwait.go and spread.go: several groups
 package live

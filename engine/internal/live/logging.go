@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/internal/errno"
+	"github.com/millrace/millrace/internal/logging"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -76,20 +79,29 @@ func (l *Loop) logClosed() {
 	l.Logs.API.Info("node is closed", "last", l.Member.Core().Status().LastLog.Index)
 }
 
-// warnRarely logs a warning about a peer at its first, second, fourth, eighth occurrence and so on.
-func (l *Loop) warnRarely(log *slog.Logger, msg string, peer codec.NodeID, err error) {
-	// Unknown peers may use any number of IDs, so the map needs a limit.
-	if l.repeats == nil || len(l.repeats) >= 4*identity.UnknownPeersMax {
-		l.repeats = map[string]uint64{}
+// report passes on a notice: first its event, and then its line.
+func (l *Loop) report(n *event.Notice) {
+	if failed, ok := n.Event.(contract.NodeFailed); ok {
+		// The event and the answers to waiting calls follow in this round. Their receivers may ask
+		// Raft.Err at once, or exit, so neither the cause nor its line can wait.
+		l.srv.failure.Store(&failed.Cause)
+		l.logFailure(failed.Cause)
 	}
-	key := fmt.Sprint(msg, peer)
-	l.repeats[key]++
-	if n := l.repeats[key]; n&(n-1) == 0 {
-		args := []any{"peer", peer, "error", err}
-		if n > 1 {
-			args = append(args, "repeated", n/2)
+	if n.Event != nil {
+		l.emit(n.Event)
+	}
+	log := l.Logs.Consensus
+	if n.OfStateMachine {
+		log = l.Logs.StateMachine
+	}
+	switch {
+	case n.Rare:
+		if l.repeats == nil {
+			l.repeats = &logging.Limiter{PauseMin: time.Minute, PauseMax: 24 * time.Hour, KeysMax: 4 * identity.UnknownPeersMax}
 		}
-		log.Warn(msg, args...)
+		l.repeats.Log(log, n.Level, n.Message, fmt.Sprint(n.Message, n.Value[codec.NodeID]("peer")), "", n.Args)
+	case n.Message != "":
+		log.Log(context.Background(), n.Level, n.Message, n.Args...)
 	}
 }
 

@@ -9,10 +9,10 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/clock"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/host"
 	"github.com/millrace/millrace/engine/internal/node"
 	"github.com/millrace/millrace/engine/internal/replica"
+	"github.com/millrace/millrace/internal/logging"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -42,7 +42,7 @@ type Loop struct {
 
 	// Rounds and Wakes count the passes of the loop, and the times that it had nothing to do.
 	Rounds, Wakes uint64
-	repeats       map[string]uint64            // for [Loop.warnRarely]
+	repeats       *logging.Limiter             // of rare notices; nil before the first
 	Stages        node.Stages                  // of sampled writes
 	synced        uint64                       // sequence number of the newest write reported to Config.SyncTime
 	members       contract.EffectiveMembership // a copy for metrics and events
@@ -105,29 +105,24 @@ func (srv *Server) AfterRound(fn func(*Loop)) bool {
 	})
 }
 
-// recordEnding stores why the node has failed, or what Close waits for, if the notice says so.
-func (l *Loop) recordEnding(n event.Notice) {
-	switch n := n.(type) {
-	case contract.NodeFailed:
-		// The event and the answers to waiting calls follow in this round. Their receivers may ask
-		// Raft.Err at once, so this can't wait until the loop ends.
-		l.srv.failure.Store(&n.Cause)
-	case event.NodeCloses:
-		wait := &closeWait{what: "accepted proposals to complete", bounded: true}
-		if n.Successor != 0 {
-			wait = &closeWait{what: "the peer to take over the leadership", peer: n.Successor, bounded: true}
-		}
-		l.srv.closeWait.Store(wait)
+// noteClosing stores what Close waits for.
+func (l *Loop) noteClosing(c *replica.Closing) {
+	wait := &closeWait{what: "accepted proposals to complete", bounded: true}
+	if c.Successor != 0 {
+		wait = &closeWait{what: "the peer to take over the leadership", peer: c.Successor, bounded: true}
 	}
+	l.srv.closeWait.Store(wait)
 }
 
 // carryOut reports the round's events, responds to callers, and then sends the messages. Those go
 // last so that local callers never see an older leader or lease than the peers do.
 func (l *Loop) carryOut() {
 	w := &l.work
-	for _, n := range w.Notices {
-		l.recordEnding(n)
-		l.report(n)
+	for i := range w.Notices {
+		l.report(&w.Notices[i])
+	}
+	if w.Closing != nil {
+		l.noteClosing(w.Closing)
 	}
 	if w.Peers != nil {
 		l.transport.SetPeers(w.Peers)

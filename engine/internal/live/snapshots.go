@@ -29,7 +29,7 @@ func (l *Loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 			jobs.Go(running.Wait)
 			return running
 		},
-		Wake: l.box.Call, Now: time.Now, Tell: l.report,
+		Wake: l.box.Call, Now: time.Now, Tell: l.emit,
 		Logger: l.Logs.Snapshots,
 		RunAhead: func(limit time.Duration, job func(reached func())) bool {
 			reached := make(chan struct{})

@@ -49,7 +49,11 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	err := t.conflictError(p.id, divergedAt)
 	t.member.Refused(p.id, err)
 	isNew = p.conflict.raise(kind, err)
-	t.member.Notice(event.PeerOtherCluster{Peer: p.id, Err: err, Repeated: !isNew})
+	var line event.Notice
+	if isNew {
+		line = event.Error("peer belongs to another cluster of the same name", "peer", p.id, "error", err)
+	}
+	t.member.Notice(line.And(contract.PeerRefused{Peer: p.id, Cause: err}))
 	if kind == Diverged {
 		p.conflict.divergedAt = divergedAt
 		// A Hello can end the conflict without proof, but not the suspicion; see suspect.go.

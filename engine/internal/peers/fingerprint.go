@@ -180,7 +180,8 @@ func (t *Table) handleProbeReply(p *peer, info control.VoteInfo) {
 		t.member.Refused(n.ID, err)
 		if !p.cluster.wrongKind {
 			p.cluster.wrongKind = true
-			t.member.Notice(event.PeerWrongKind{Peer: n.ID, Err: err})
+			t.member.Notice(event.Error("peer's Config.Witness does not match the membership: correct it, or remove the peer",
+				"peer", n.ID, "error", err).And(contract.PeerRefused{Peer: n.ID, Cause: err}))
 		}
 		return
 	}

@@ -47,7 +47,7 @@ func TestLeaderWithAHungStateMachineTransfers(t *testing.T) {
 	}
 	g.until("another member leads", func() bool { return g.newLeader(leader) != nil })
 	var stall *contract.ApplyStallError
-	for _, n := range noticesOf[contract.RoleChanged](leader) {
+	for _, n := range eventsOf[contract.RoleChanged](leader) {
 		errors.As(n.Cause, &stall)
 	}
 	if stall == nil || stall.Node != leader.id || stall.Waits < 3*timeout {

@@ -41,7 +41,7 @@ func TestLostMessagesAboutStates(t *testing.T) {
 	}
 	g.lost = nil
 	g.pass(5 * timeout)
-	if told := noticesOf[contract.StatesDiverged](leader); odd.Failure() != nil || len(told) != 1 || told[0].Alone != odd.id {
+	if told := eventsOf[contract.StatesDiverged](leader); odd.Failure() != nil || len(told) != 1 || told[0].Alone != odd.id {
 		t.Errorf("the member stops with %v, and the leader tells %+v", odd.Failure(), told)
 	}
 }

@@ -45,7 +45,7 @@ type peering struct{ *Replica }
 
 func (p peering) Notice(n event.Notice) {
 	// A peer that has returned needs a recent time in the log to check its clock against.
-	if heard, ok := n.(contract.PeerConnected); ok {
+	if heard, ok := n.Event.(contract.PeerConnected); ok {
 		p.times.noteReturned(heard.Peer)
 		p.records.noteReturned()
 	}

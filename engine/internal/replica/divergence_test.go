@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/peers"
 )
 
@@ -279,7 +278,7 @@ func TestMemberAddedAgainIsChecked(t *testing.T) {
 		m.Configs = []codec.VoterConfig{codec.MajorityConfig(idsOf(m.Nodes)...)}
 	})
 	change(func(m *codec.Membership) { SetNode(m, codec.Node{ID: again.id, Address: "again", Witness: true}) })
-	g.until("the leader to notice it", func() bool { return len(noticesOf[event.PeerWrongKind](leader)) > 0 })
+	g.until("the leader to notice it", func() bool { return len(linesOf(leader, "peer's Config.Witness")) > 0 })
 	if err := again.Failure(); err != nil {
 		t.Errorf("the member has stopped: %v", err)
 	}

@@ -285,7 +285,8 @@ func (tk *timekeeper) leapTo(millis int64) bool {
 	case ahead > OutageMax:
 		return false
 	case ahead >= leapReportedMin:
-		tk.r.notice(event.TimeLeapt{By: ahead})
+		tk.r.notice(event.Warn("entry time jumped forward: "+
+			"check the clocks of all nodes, unless the cluster was stopped or idle for that long", "waited", ahead))
 	}
 	tk.expected.raise(millis, tk.uptime)
 	return true
@@ -317,11 +318,13 @@ func (tk *timekeeper) warn(fault clockFault, by time.Duration) {
 	w.interval *= 2
 	switch fault {
 	case clockAhead:
-		tk.r.notice(event.ClockAhead{By: by})
+		tk.r.notice(event.Warn("clock of this node is ahead of the entry time, which is not following it: "+
+			"check the clocks of all nodes, and if they are right, run millrace trust-clock", "waited", by))
 	case clockBehind:
-		tk.r.notice(event.ClockBehind{By: by})
+		tk.r.notice(event.Warn("clock of this node is behind the entry time: check the clocks of all nodes", "waited", by))
 	case clockFarBehind:
-		tk.r.notice(event.TimeFarAhead{By: by})
+		tk.r.notice(event.Warn("entry time is more than a day ahead of the clock of this node: "+
+			"check the clocks of all nodes, and if they are right, import a backup with --reset-time", "waited", by))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/pipeline"
 )
 
@@ -97,9 +96,9 @@ func (g *timedGroup) wantTime(ahead time.Duration) {
 	}
 }
 
-func wantNotices[N event.Notice](g *timedGroup, id codec.NodeID, want bool) {
+func wantLines(g *timedGroup, id codec.NodeID, words string, want bool) {
 	g.t.Helper()
-	if found := noticesOf[N](g.members[id]); (len(found) > 0) != want {
+	if found := linesOf(g.members[id], words); (len(found) > 0) != want {
 		g.t.Errorf("member %d has notices %#v, want some: %v", id, found, want)
 	}
 }
@@ -115,7 +114,7 @@ func TestTimeDoesNotLeapToOneClock(t *testing.T) {
 			g.offsets[2] = ahead
 			g.restart(2)
 			g.pass(timeout)
-			wantNotices[event.ClockAhead](g, 2, true) // before it leads
+			wantLines(g, 2, lineClockAhead, true) // before it leads
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -126,8 +125,8 @@ func TestTimeDoesNotLeapToOneClock(t *testing.T) {
 				g.wantTime(0)
 				g.pass(time.Second)
 				g.wantTime(0)
-				wantNotices[event.ClockAhead](g, 2, true)
-				wantNotices[event.ClockAhead](g, 1, false)
+				wantLines(g, 2, lineClockAhead, true)
+				wantLines(g, 1, lineClockAhead, false)
 				g.offsets[2] = 0
 				g.wantTime(0)
 			}
@@ -149,15 +148,15 @@ func TestTimeAfterAllMembersWereDown(t *testing.T) {
 				if got := time.UnixMilli(int64(leader.machine.Time())); got.After(g.start.Add(time.Minute)) {
 					t.Errorf("%d members: the time has leapt to %v", size, got)
 				}
-				wantNotices[event.ClockAhead](g, leader.id, true)
+				wantLines(g, leader.id, lineClockAhead, true)
 				continue
 			}
 			g.wantTime(off)
-			wantNotices[event.TimeLeapt](g, leader.id, true)
+			wantLines(g, leader.id, lineTimeLeapt, true)
 			g.transfer(leader.id%codec.NodeID(size) + 1)
 			g.wantTime(off)
 			for id := range g.members {
-				wantNotices[event.ClockAhead](g, id, false)
+				wantLines(g, id, lineClockAhead, false)
 			}
 		}
 	}
@@ -167,10 +166,10 @@ func TestOnlyVoterFollowsItsClock(t *testing.T) {
 	g := newTimedGroup(t, 1, 0)
 	g.offsets[1] = 30 * day
 	g.wantTime(30 * day)
-	wantNotices[event.TimeLeapt](g, 1, true)
+	wantLines(g, 1, lineTimeLeapt, true)
 	g.offsets[1] = decade
 	g.wantTime(30 * day)
-	wantNotices[event.ClockAhead](g, 1, true)
+	wantLines(g, 1, lineClockAhead, true)
 }
 
 func TestFirstTimeFromClocksThatWereNeverSet(t *testing.T) {
@@ -187,10 +186,10 @@ func TestLeaderThatIsBehindWritesTheAgreedTime(t *testing.T) {
 	g.offsets[1] = -time.Hour
 	g.pass(time.Second)
 	g.wantTime(0)
-	wantNotices[event.ClockBehind](g, 1, true)
+	wantLines(g, 1, lineClockBehind, true)
 	g.transfer(2)
 	g.wantTime(0)
-	wantNotices[event.ClockAhead](g, 2, false)
+	wantLines(g, 2, lineClockAhead, false)
 }
 
 // TestTimeFarAheadPassesAtItsFullRate also shows that it counts from the election, without any
@@ -199,11 +198,11 @@ func TestTimeFarAheadPassesAtItsFullRate(t *testing.T) {
 	g := newTimedGroup(t, 3, decade, decade, decade)
 	clear(g.offsets)
 	g.wantTime(decade)
-	wantNotices[event.TimeFarAhead](g, 2, true)
+	wantLines(g, 2, lineTimeFarAhead, true)
 	leader := g.transfer(2)
 	g.pass(2 * time.Second)
 	g.wantTime(decade)
-	if found := noticesOf[event.TimeFarAhead](leader); len(found) != 2 {
+	if found := linesOf(leader, lineTimeFarAhead); len(found) != 2 {
 		t.Errorf("got %+v, want one notice as a follower and one as the leader", found)
 	}
 }
@@ -283,7 +282,7 @@ func TestPausedFollowerCountsItsPause(t *testing.T) {
 	g.pass(timeout)
 	g.transfer(3)
 	g.wantTime(0)
-	wantNotices[event.ClockAhead](g, 3, false)
+	wantLines(g, 3, lineClockAhead, false)
 }
 
 func TestTimeAfterAllMembersWereSuspended(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 )
 
 // restartUnder restarts all members, and has one of them lead first.
@@ -43,7 +42,7 @@ func TestOneWrongClockAfterAnOutage(t *testing.T) {
 				g.offsets[faulty] += wrong
 				g.restartUnder(2)
 				g.wantTime(outage)
-				wantNotices[event.TimeLeapt](g, 2, true)
+				wantLines(g, 2, lineTimeLeapt, true)
 			})
 		}
 	}
@@ -102,7 +101,7 @@ func TestSmallStepsOfOneClockDoNotAddUp(t *testing.T) {
 	if ahead := time.UnixMilli(int64(g.members[1].machine.Time())).Sub(now); ahead > ClockLeadMax {
 		t.Errorf("the time is %v ahead", ahead)
 	}
-	wantNotices[event.ClockAhead](g, 1, true)
+	wantLines(g, 1, lineClockAhead, true)
 }
 
 func TestTimeFollowsAllClocksWhenTheyAreSet(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 )
 
 // The time was in entries that are purged, and in a snapshot that is lost.
@@ -87,7 +86,7 @@ func TestTimeUnderClocksThatDiffer(t *testing.T) {
 	newest = max(newest, follower.machine.Time())
 	check(follower, 200*time.Millisecond, 100*time.Millisecond)
 	check(follower, 3*time.Second, 1900*time.Millisecond) // the other 1.1 s took twice as long
-	if found := noticesOf[event.ClockBehind](follower); len(found) != 1 || (found[0].By-behind).Abs() > 20*time.Millisecond || len(noticesOf[event.ClockBehind](leader)) > 0 {
+	if found := linesOf(follower, lineClockBehind); len(found) != 1 || (found[0].Value[time.Duration]("waited")-behind).Abs() > 20*time.Millisecond || len(linesOf(leader, lineClockBehind)) > 0 {
 		t.Errorf("the operator hears of %+v", found)
 	}
 	if off := clock(follower).UnixMilli() - int64(newest); off < 0 || off > 20 {

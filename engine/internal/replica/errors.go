@@ -51,3 +51,6 @@ func (e *SoughtError) Error() string {
 
 // Unwrap returns [consensus.ErrInitialized].
 func (e *SoughtError) Unwrap() error { return consensus.ErrInitialized }
+
+// ErrOtherMode is logged for a peer whose messages have another vote mode.
+var ErrOtherMode = errors.New("it was initialized in another cluster of the same name, and must be set up again")

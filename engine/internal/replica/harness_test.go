@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -291,15 +292,36 @@ func (a *answers) Answer(r contract.Result, err error) {
 	a.results, a.errs = append(a.results, r), append(a.errs, err)
 }
 
-// noticesOf returns the notices of a kind.
-func noticesOf[N event.Notice](m *member) (found []N) {
+// eventsOf returns a member's events of a type.
+func eventsOf[E contract.Event](m *member) (found []E) {
 	for _, n := range m.notices {
-		if n, ok := n.(N); ok {
+		if e, ok := n.Event.(E); ok {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// linesOf returns a member's log lines that begin with some words.
+func linesOf(m *member, words string) (found []event.Notice) {
+	for _, n := range m.notices {
+		if strings.HasPrefix(n.Message, words) {
 			found = append(found, n)
 		}
 	}
 	return found
 }
+
+// The beginnings of log lines that several tests look for.
+const (
+	lineClockAhead     = "clock of this node is ahead"
+	lineClockBehind    = "clock of this node is behind"
+	lineTimeFarAhead   = "entry time is more than a day ahead"
+	lineTimeLeapt      = "entry time jumped"
+	lineLevelRaised    = "raised the cluster's protocol level"
+	linePeerTooOld     = "peer has a lower protocol level"
+	lineNodeRolledBack = "data directory of this node was replaced"
+)
 
 func idsOf(nodes []codec.Node) (ids []codec.NodeID) {
 	for _, n := range nodes {

@@ -105,7 +105,7 @@ func (rm *removal) leaderRefused() {
 // from [control.GroupGone] answers.
 func (rm *removal) learn(at codec.LogID, from codec.NodeID) {
 	rm.removed = &contract.RemovedError{Node: rm.r.cfg.Node, LogID: at, Group: rm.r.cfg.GroupInErrors}
-	rm.r.notice(event.NodeRemoved{Membership: at, ToldBy: from})
+	rm.r.notice(event.Warn("this node was removed from its cluster", "peer", from, "entry", at).And(contract.Removed{LogID: at}))
 	rm.r.requestRound() // callers no longer wait for a leader
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/identity"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/pipeline"
@@ -63,14 +62,14 @@ func TestPausedFollowerWaitsForItsLeader(t *testing.T) {
 		g.now = follower.work.Deadline.Add(late)
 		follower.inbox = Inbox{}
 		follower.round()
-		campaigns := len(noticesOf[event.ElectionStarted](follower)) > 0 || follower.Status().Role != consensus.Follower
+		campaigns := len(eventsOf[contract.ElectionStarted](follower)) > 0 || follower.Status().Role != consensus.Follower
 		for _, m := range g.members {
 			campaigns = campaigns || slices.ContainsFunc(m.inbox.Packets, func(p codec.Packet) bool { return p.Node == follower.id && p.Message.Kind == codec.MessageVote })
 		}
 		if campaigns != (late == 0) {
 			t.Errorf("%v late: campaigns %v", late, campaigns)
 		}
-		if still := noticesOf[event.NodePaused](follower); (len(still) == 1) != (late > 0) {
+		if still := linesOf(follower, "node was paused"); (len(still) == 1) != (late > 0) {
 			t.Errorf("%v late: %v", late, still)
 		}
 	}
@@ -146,7 +145,7 @@ func TestSilentLeaderIsForgotten(t *testing.T) {
 	}
 	known := func() codec.NodeID { return follower.Leader().ID }
 	changes := func() (told []codec.NodeID) {
-		for _, n := range noticesOf[event.LeaderChanged](follower) {
+		for _, n := range eventsOf[contract.LeaderChanged](follower) {
 			told = append(told, n.Leader.ID)
 		}
 		follower.notices = nil

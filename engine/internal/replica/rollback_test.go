@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -55,7 +54,7 @@ func givesNoVoteAtOnce(t *testing.T, again bool) {
 	g.pass(timeout / 10) // it learns where the candidate's log ends
 	candidate.inbox.Requests = []Request{Command{&answers{}, consensus.Input{Kind: consensus.InputElect}}}
 	g.pass(timeout / 10)
-	if len(noticesOf[event.NodeRolledBack](back)) != 1 {
+	if len(linesOf(back, lineNodeRolledBack)) != 1 {
 		t.Error("the node did not learn that it was rolled back")
 	}
 	if role := candidate.Status().Role; role == consensus.Leader {
@@ -71,7 +70,7 @@ func TestLateWordOfAnOldRun(t *testing.T) {
 	follower.restart(func(*codec.LogState) {})
 	follower.receiveFrom(leader.id, control.StaleDisk{Remembered: control.Epoch{Number: 1, Nonce: 1}})
 	follower.round()
-	if told := noticesOf[event.NodeRolledBack](follower); len(told) != 0 {
+	if told := linesOf(follower, lineNodeRolledBack); len(told) != 0 {
 		t.Errorf("it believes that its disk was rolled back: %+v", told)
 	}
 }
@@ -97,7 +96,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 	forget := func(state *codec.LogState) { state.Commit = min(state.Commit, kept.Index) }
 	back.restart(forget)
 	leader.inbox.Downs = []codec.NodeID{back.id}
-	g.until("the node is told", func() bool { return len(noticesOf[event.NodeRolledBack](back)) > 0 })
+	g.until("the node is told", func() bool { return len(linesOf(back, lineNodeRolledBack)) > 0 })
 
 	g.lost = func(from codec.NodeID, p *codec.Packet) bool { return from == leader.id || p.Node == leader.id }
 	for range 2 {
@@ -107,7 +106,7 @@ func TestToldNodeRemembersAtRestart(t *testing.T) {
 		if back.Status().Role == consensus.Leader || other.Status().Role == consensus.Leader {
 			t.Fatalf("a node leads without %v", entry)
 		}
-		if !back.Status().WentBack || len(noticesOf[event.NodeRolledBack](back)) == 0 {
+		if !back.Status().WentBack || len(linesOf(back, lineNodeRolledBack)) == 0 {
 			t.Fatal("after a restart, the node does not say why it gives no vote")
 		}
 	}
@@ -279,8 +278,8 @@ func TestRepeatedReportBeginsNoEpoch(t *testing.T) {
 		m.receiveFrom(3, control.StaleDisk{Remembered: control.Epoch{Number: 10, Index: 1000}})
 		g.pass(timeout)
 	}
-	if now := m.metadata.Epoch(m.id); now != epoch || len(noticesOf[event.NodeRolledBack](m)) != 1 {
-		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, noticesOf[event.NodeRolledBack](m))
+	if now := m.metadata.Epoch(m.id); now != epoch || len(linesOf(m, lineNodeRolledBack)) != 1 {
+		t.Errorf("the epoch went from %+v to %+v, with the notices %+v", epoch, now, linesOf(m, lineNodeRolledBack))
 	}
 }
 
@@ -291,7 +290,7 @@ func TestRollbackOfAPeerIsReportedOnce(t *testing.T) {
 		leader.receiveFrom(follower.id, control.RolledBack{Epoch: control.Epoch{Number: 11, Nonce: 1}})
 		leader.round()
 	}
-	if notices := noticesOf[contract.DiskWentBack](leader); len(notices) != 1 {
+	if notices := eventsOf[contract.DiskWentBack](leader); len(notices) != 1 {
 		t.Errorf("got the notices %+v, want one", notices)
 	}
 }
@@ -410,7 +409,7 @@ func restoredBesideLeader(t *testing.T) (g *group, leader, back, third *member) 
 	back.MemoryGroup.Submit(&codec.LogWrite{Seq: back.written + 1, HasTruncate: true, Truncate: kept.Index})
 	back.restart(func(state *codec.LogState) { state.Commit = kept.Index })
 	leader.inbox.Downs = []codec.NodeID{back.id}
-	g.until("the node is told", func() bool { return len(noticesOf[event.NodeRolledBack](back)) > 0 })
+	g.until("the node is told", func() bool { return len(linesOf(back, lineNodeRolledBack)) > 0 })
 	return g, leader, back, third
 }
 

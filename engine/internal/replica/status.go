@@ -312,7 +312,15 @@ func (r *Replica) noteNewLeader(before *PublishedStatus) {
 	if r.shutdown.over || same {
 		return
 	}
-	r.notice(event.LeaderChanged{Leader: now.Leader, Role: r.status.Role, Vote: now.Vote})
+	args := []any{"leader", now.Leader.ID, "vote", now.Vote, "role", r.status.Role}
+	line := event.Info("leader is known", args...)
+	switch now.Leader.ID {
+	case 0:
+		line = event.Debug("no leader is known", args...) // as in every election
+	case r.cfg.Node:
+		line = event.Info("node became the leader", args...)
+	}
+	r.notice(line.And(contract.LeaderChanged{Leader: now.Leader, Vote: now.Vote}))
 }
 
 func (r *Replica) setPublishedStatus(now PublishedStatus) {

@@ -156,27 +156,41 @@ func (r *Replica) noteEvents() {
 	r.upstream.followLeader()
 }
 
+func (r *Replica) reportElection(e *consensus.Event) {
+	args := []any{"leader", e.Peer, "vote", e.Vote, "entry", r.status.LastLog}
+	line := event.Debug("election started", args...)
+	switch {
+	case e.Ended:
+		line = event.Warn("the leader's process has ended, starting an election", args...)
+	case e.Peer != 0:
+		line = event.Warn("leader is not responding, starting an election: check whether it is down, paused or unreachable", args...)
+	}
+	r.notice(line.And(contract.ElectionStarted{Vote: e.Vote, LeaderEnded: e.Ended}))
+}
+
 // noteEvent acts on an event of the core, and reports it.
 func (r *Replica) noteEvent(e *consensus.Event) {
 	switch e.Kind {
 	case consensus.ElectionStarted:
-		r.notice(event.ElectionStarted{
-			Vote: e.Vote, LastLog: r.status.LastLog, LostLeader: e.Peer, LeaderEnded: e.Ended,
-		})
+		r.reportElection(e)
 	case consensus.ElectionWon:
-		r.notice(contract.ElectionWon{Vote: e.Vote})
+		r.notice(event.Of(contract.ElectionWon{Vote: e.Vote}))
 	case consensus.ElectionLost:
-		r.notice(contract.ElectionLost{Vote: e.Vote})
+		r.notice(event.Debug("election lost", "vote", e.Vote).And(contract.ElectionLost{Vote: e.Vote}))
 	case consensus.RoleChanged:
 		changed := contract.RoleChanged{Before: e.Before, Now: r.status.Role, Vote: r.status.Vote}
 		changed.Cause = r.noteRole(e)
-		r.notice(changed)
+		line := event.Debug("role changed", "vote", changed.Vote, "role", changed.Now)
+		if changed.Cause != nil {
+			line = event.Warn("leader steps down", "vote", changed.Vote, "error", changed.Cause, "role", changed.Now)
+		}
+		r.notice(line.And(changed))
 	case consensus.TransferStarted:
 		r.admitting.transfer.begin(&r.admitting, 0)
-		r.notice(contract.TransferStarted{Target: e.Peer})
+		r.notice(event.Info("transferring the leadership", "peer", e.Peer).And(contract.TransferStarted{Target: e.Peer}))
 	case consensus.TransferEnded:
 		r.requestRound() // to take the proposals that waited
-		r.notice(contract.TransferEnded{Target: e.Peer, Leading: r.status.Role == consensus.Leader})
+		r.notice(event.Of(contract.TransferEnded{Target: e.Peer, Leading: r.status.Role == consensus.Leader}))
 	case consensus.MembershipChanged:
 		r.levels.noteMembership(r.core.Membership())
 		r.members.changed()
@@ -186,9 +200,10 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 			lost.Match = p.Match
 		}
 		r.table.RecordProgress() // and so tells the peer
-		r.notice(lost)
+		r.notice(event.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
+			"copy of its data directory", "peer", e.Peer, "index", event.UnlessZero(lost.Match)).And(lost))
 	case consensus.PeerDisagrees:
-		r.notice(event.PeerDisagrees{Peer: e.Peer})
+		r.notice(event.Warn("dropping messages of a peer with another vote mode", "peer", e.Peer, "error", ErrOtherMode).Rarely())
 	default:
 		panic(fmt.Sprintf("BUG: unknown event %d of the core", e.Kind))
 	}

@@ -86,17 +86,19 @@ func (d *diskWatch) round() {
 		}
 		d.stalled, d.recheck = true, timer{}
 		d.since = now.Add(-waits)
-		d.r.notice(contract.DiskStalled{Waits: waits})
+		d.r.notice(event.Warn("disk has stalled: it has flushed nothing", "waited", waits).And(contract.DiskStalled{Waits: waits}))
 	case d.stalled && waits < time.Duration(now-d.since):
 		// The current wait is shorter than the stall, so the disk has made progress.
 		d.stalled = false
-		d.r.notice(contract.DiskRecovered{Stalled: time.Duration(now - d.since)})
+		stalled := time.Duration(now - d.since)
+		d.r.notice(event.Info("disk has recovered", "waited", event.UnlessZero(stalled)).And(contract.DiskRecovered{Stalled: stalled}))
 	}
 }
 
 // silenceWatch detects connected peers and leaders that fall silent. The transport reports peers
 // that are not connected.
 type silenceWatch struct {
+	status    func() *PublishedStatus
 	r         *common
 	nextCheck consensus.Instant
 	// peers has the peers that were reported as silent.
@@ -154,10 +156,11 @@ func (s *silenceWatch) checkPeers() {
 				s.peers = map[codec.NodeID]bool{}
 			}
 			s.peers[p.Node] = true
-			r.notice(event.PeerSilent{Peer: p.Node, Waited: waited})
+			r.notice(event.Warn("peer is connected but not responding: check whether its process is paused or hung",
+				"peer", p.Node, "waited", waited))
 		case told && !silent:
 			delete(s.peers, p.Node)
-			r.notice(event.PeerAnswers{Peer: p.Node})
+			r.notice(event.Info("peer is responding again", "peer", p.Node))
 		}
 	}
 }
@@ -167,7 +170,7 @@ func (s *silenceWatch) checkLeader() {
 	if r.core.Membership() == nil || r.core.HearsLeader(r.now) {
 		if s.warned {
 			waited := time.Duration(r.now - s.leaderlessSince)
-			r.notice(event.LeaderHeard{Leader: r.status.Leader, Waited: waited})
+			r.notice(event.Info("contact with a leader restored", "leader", r.status.Leader, "waited", event.UnlessZero(waited)))
 		}
 		s.leaderlessSince = 0
 		s.warned = false
@@ -190,7 +193,7 @@ func (s *silenceWatch) checkLeader() {
 	waited := time.Duration(r.now - s.leaderlessSince)
 	s.warned = true
 	s.warnAt = r.now.Add(waited) // the intervals double
-	r.notice(event.Leaderless{Waited: waited})
+	r.notice(event.Warn("no contact with a leader; writes are failing", "waited", event.UnlessZero(waited), "awaits", s.status().Awaits()))
 }
 
 // noteLeaderMessage notes that the leader from before the restart still leads.
@@ -215,6 +218,7 @@ func (s *silenceWatch) noteHeard() {
 // notePause reports a pause of this member, which others may have taken for dead. It restarts the
 // checks, since the peers' silence meanwhile is unknown.
 func (s *silenceWatch) notePause(waited time.Duration) {
-	s.r.notice(event.NodePaused{Late: waited})
+	s.r.notice(event.Warn("node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it",
+		"waited", waited))
 	s.nextCheck = s.r.now.Add(silentTimeouts * s.r.cfg.ElectionTimeoutMax)
 }

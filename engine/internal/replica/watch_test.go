@@ -48,7 +48,7 @@ func TestPauseIsNoDiskStall(t *testing.T) {
 				follower.syncing, follower.flushed = false, follower.written
 			}
 			g.pass(timeout)
-			if stalls := noticesOf[contract.DiskStalled](follower); (len(stalls) > 0) != hangs {
+			if stalls := eventsOf[contract.DiskStalled](follower); (len(stalls) > 0) != hangs {
 				t.Errorf("after a pause of %v, with a disk that hangs: %t, the follower reports %v", pause, hangs, stalls)
 			}
 		}

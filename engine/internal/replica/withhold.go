@@ -73,7 +73,7 @@ func (w *withholding) round() {
 	}
 	if record != w.record {
 		if r.withheld != nil && v == nil {
-			r.notice(event.StateServed{})
+			r.notice(event.Info("this node serves its state again").AboutStateMachine())
 		}
 		w.record, r.withheld, w.finalAt = record, nil, r.now.Add(r.cfg.ElectionTimeoutMin)
 		w.noteChange()
@@ -84,7 +84,7 @@ func (w *withholding) round() {
 		w.finalAt = r.now.Add(r.cfg.ElectionTimeoutMin) // the rest of the replay may end it
 	case r.now >= w.finalAt:
 		r.withheld = &contract.DivergedError{Node: r.cfg.Node, First: v.First, Last: v.Last}
-		r.notice(contract.StatesDiverged{First: v.First, Last: v.Last, Withheld: true})
+		r.reportDiverged(contract.StatesDiverged{First: v.First, Last: v.Last, Withheld: true})
 		r.requestRound()
 	}
 }

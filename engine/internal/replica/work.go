@@ -11,6 +11,7 @@ import (
 // Work is the output of a round: the caller's tasks, in this order.
 type Work struct {
 	Notices []event.Notice
+	Closing *Closing     // nil for no change
 	Peers   []codec.Node // peers the transport should connect to from now on; nil for no change
 	Answers []Answer
 	Reads   []ReadAnswer
@@ -21,16 +22,22 @@ type Work struct {
 	Idle consensus.Idle
 }
 
+// Closing says what a member that is being closed waits for.
+type Closing struct {
+	// Successor is to take over the leadership. It is 0 while accepted proposals are awaited.
+	Successor codec.NodeID
+}
+
 // Reset empties the work for the next round.
 func (w *Work) Reset() {
 	empty(&w.Notices)
 	empty(&w.Answers)
 	empty(&w.Reads)
-	w.Peers = nil
+	w.Closing, w.Peers = nil, nil
 	w.Deadline, w.Idle = 0, consensus.Idle{}
 }
 
-// notice reports an event to the caller.
+// notice passes a log line or an event to the caller.
 func (r *common) notice(n event.Notice) {
 	r.work.Notices = append(r.work.Notices, n)
 }

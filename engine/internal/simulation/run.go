@@ -11,6 +11,8 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	notice "github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/engine/internal/peers"
+	"github.com/millrace/millrace/engine/internal/replica"
 )
 
 // Options select a run. Their zero values don't change what the seed draws.
@@ -260,48 +262,63 @@ func (s *cluster) within(d time.Duration, so func() bool) {
 }
 
 func (s *run) checkNotice(n *node, x notice.Notice) {
+	toldBy := x.Value[codec.NodeID]("peer")
 	if n.fromEarlierCluster {
-		if x, ok := x.(notice.NodeRemoved); ok {
-			s.check.toldOfRemoval(n, x.ToldBy)
+		if _, removed := x.Event.(contract.Removed); removed {
+			s.check.toldOfRemoval(n, toldBy)
 		}
 		return
 	}
-	switch x := x.(type) {
-	case notice.PeerUnreadable:
-		s.violate("node %d: %s: %v", n.id, x.What, x.Err)
-	case notice.PeerOtherCluster:
+	if err := x.Value[error]("error"); x.Rare && err != replica.ErrOtherMode {
+		s.violate("node %d: %s: %v", n.id, x.Message, err)
+	}
+	if x.Message == peers.DataReplaced {
+		s.counts[CountReplaced]++
+	}
+	isRepeated := x.Message == ""
+	switch x := x.Event.(type) {
+	case contract.PeerRefused:
+		other, isForeign := errors.AsType[*contract.OtherClusterError](x.Cause)
+		if !isForeign {
+			return
+		}
 		s.counts[CountForeign]++
 		o := s.node(x.Peer)
 		if l := s.node(o.status.Leader); o.witness && l != nil && len(o.firsts) == 0 { // it repeats its leader's digest
 			o = l
 		}
-		if other := (*contract.OtherClusterError)(nil); errors.As(x.Err, &other) && !other.Entry.IsZero() && s.check.contradicts(n, o) {
+		if !other.Entry.IsZero() && s.check.contradicts(n, o) {
 			o.refused, n.refused = true, true
-		} else if x.Repeated && s.check.contradicted(n, o) {
+		} else if isRepeated && s.check.contradicted(n, o) {
 			s.tracef("node %d is rejected by node %d for a log that it no longer has", n.id, o.id)
 		} else if !o.fromEarlierCluster && !n.otherBeginning && !o.otherBeginning && !s.check.beganApart(n, o) {
 			s.violate("node %d considers node %d part of another cluster", n.id, x.Peer)
 		}
-	case notice.NodeRolledBack:
-		n.informed = true
-		s.counts[CountToldBack]++
-		toldHere := x.ToldBy != 0
-		n.toldInAnyGroup = n.toldInAnyGroup || toldHere
-		if !n.restored || (toldHere && !n.rolledBack) {
-			s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, x.ToldBy, x.Last, x.Known)
-		}
 	case contract.DiskWentBack:
+		if x.Node == n.id {
+			s.checkToldBack(n, x, toldBy)
+			return
+		}
 		// A group that a restored host opens later recovers too, and confirms that to a peer.
 		if o := s.node(x.Node); !o.rolledBack && (!o.restored || !o.informed) {
 			s.violate("node %d considers the disk of node %d, which ends with %v, an older copy of one that had %v", n.id, x.Node, x.Last, x.Known)
 		}
 	case contract.StatesDiverged:
 		s.noteDivergence(n, x)
-	case notice.DataReplaced:
-		s.counts[CountReplaced]++
-	case notice.NodeRemoved:
+	case contract.Removed:
 		s.counts[CountRemovals]++
-		s.check.removed(n, x.Membership)
+		s.check.removed(n, x.LogID)
+	}
+}
+
+// checkToldBack checks a node's finding that its own disk is an older copy.
+func (s *run) checkToldBack(n *node, x contract.DiskWentBack, toldBy codec.NodeID) {
+	n.informed = true
+	s.counts[CountToldBack]++
+	toldHere := toldBy != 0
+	n.toldInAnyGroup = n.toldInAnyGroup || toldHere
+	if !n.restored || (toldHere && !n.rolledBack) {
+		s.violate("node %d is told by node %d that its disk is an older copy: it ends with %v and had %v", n.id, toldBy, x.Last, x.Known)
 	}
 }
 

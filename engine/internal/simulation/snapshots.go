@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
-	notice "github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/engine/internal/snapshots"
@@ -173,7 +172,7 @@ func (k *snapshotFiles) send(packets []codec.Packet) {
 	(*lanes)(k.n).Send(codec.LaneSnapshot, packets)
 }
 
-func (k *snapshotFiles) tell(e notice.Notice) {
+func (k *snapshotFiles) tell(e contract.Event) {
 	s, n := k.n.s, k.n
 	s.tracef("node %d: %T%+v", n.id, e, e)
 	switch e := e.(type) {

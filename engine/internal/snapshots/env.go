@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/engine/internal/event"
+	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/internal/shipment"
 )
 
@@ -29,7 +29,7 @@ type Env struct {
 	// Now is the time, for rate limits and progress.
 	Now shipment.Clock
 	// Tell receives each notice. Logger must not be nil.
-	Tell   func(event.Notice)
+	Tell   func(contract.Event)
 	Logger *slog.Logger
 	// RunAhead is like Run, but waits until the job has called reached, for at most limit. It reports
 	// whether the job has. It is nil if no job can run while its caller waits.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
+	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/internal/progress"
@@ -131,6 +132,7 @@ func (l *loading) restore(info snapshot.Info, sessions []byte, release func()) {
 			l.installing = l.pending > 0
 			if err == nil {
 				g.env.Tell(contract.StateRestored{Snapshot: info.Base.ID, Bytes: info.Size})
+				g.log.Info("state restored", "snapshot", info.Base.ID, "bytes", event.UnlessZero(info.Size))
 				g.beginReplay()
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/slots"
 	"github.com/millrace/millrace/wal/snapshot"
@@ -367,6 +368,7 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 		ss.reportRatio(to)
 	}
 	g.env.Tell(contract.SnapshotSendStarted{Peer: to, Snapshot: info.Base.ID, Bytes: info.Size})
+	g.log.Info("snapshot sending started", "peer", to, "snapshot", info.Base.ID, "bytes", event.UnlessZero(info.Size))
 }
 
 // failed handles a sender that ended early. The core decides when the peer gets another snapshot.

@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/control"
-	"github.com/millrace/millrace/engine/internal/event"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 )
@@ -93,7 +92,7 @@ func (o *observer) noteArrival(from codec.NodeID, p *packet) {
 func (o *observer) readNotices() {
 	notices := o.n.work.Notices
 	for _, notice := range notices[o.notices:] {
-		if _, is := notice.(event.NodeRolledBack); is {
+		if back, is := notice.Event.(contract.DiskWentBack); is && back.Node == o.n.id {
 			o.add(fact{kind: factTold})
 		}
 	}
