@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/door"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files in testdata/fileops")
@@ -315,7 +316,9 @@ func (s *scene) lendSnapshotDir() {
 }
 
 // damageLog flips a bit in one of the first records.
-func (s *scene) damageLog() { s.must(s.disk.Flip("/data/wal/00000000000000000001", 100, 1)) }
+func (s *scene) damageLog() {
+	s.must(vfstest.Flip(s.disk.Mem, "/data/wal/00000000000000000001", 100, 1))
+}
 
 // fillDisk leaves several kinds of files that may give way. Only the last of them in the order of
 // freeing space, an older snapshot, makes room, so that the list shows that order.

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // A repair must know every group in the log, so a new member has no round before it is listed.
 func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	t.Parallel()
 	cfg := Config{NodeID: 1, ClusterID: "test", Dir: t.TempDir(), Listen: "127.0.0.1:0"}
-	disk := vfs.NewFault(vfs.OS{})
+	disk := vfstest.NewFault(vfs.OS{})
 	cfg.hidden.FS = disk
 	h, err := OpenHost(HostConfig{Config: cfg, Workers: 1})
 	if err != nil {
@@ -27,8 +28,8 @@ func TestMemberWaitsUntilItIsListed(t *testing.T) {
 	listed := open(1)
 	listed.Metrics()
 	release := make(chan struct{})
-	disk.Before(func(op vfs.Op, name string) {
-		if op == vfs.OpSyncDir && name == cfg.Dir {
+	disk.Before(func(op vfstest.Op, name string) {
+		if op == vfstest.OpSyncDir && name == cfg.Dir {
 			<-release
 		}
 	})

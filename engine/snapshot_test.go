@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestIntervalAcrossRestarts: a node that never runs for as long as SnapshotPolicy.Interval still
@@ -94,8 +95,8 @@ func TestIntervalAcrossRestarts(t *testing.T) {
 func TestEntriesBehindASnapshotGoFirst(t *testing.T) {
 	testbed.Virtually(t, func(t *testing.T) {
 		var full atomic.Bool
-		disk := vfs.NewFault(vfs.NewMem())
-		disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+		disk := vfstest.NewFault(vfs.NewMem())
+		disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Fail, syscall.ENOSPC)
 		o, _ := testbed.Kept(testbed.Options{Nodes: 1, Adjust: func(cfg *engine.Config) {
 			testbed.Still(cfg)
 			cfg.Keep, cfg.SnapshotFS, cfg.SnapshotDir = engine.LogKeep{}, disk, "/snapshots"

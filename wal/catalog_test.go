@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // checkCatalog compares the writer's catalog with one that is rebuilt from the files, and with the
 // groups' live records. No writes may be pending.
 func checkCatalog(w *world) error {
-	s, err := scanLog(w.mem.Crash(vfs.KeepAll()), w.cfg.Dir, w.log.fingerprint, nil)
+	s, err := scanLog(w.mem.Crash(vfstest.KeepAll()), w.cfg.Dir, w.log.fingerprint, nil)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Cut the power before each operation of a log that is created, filled, closed and reopened. No
@@ -25,7 +25,7 @@ func crashAtEveryOperation(t *testing.T, way way) {
 	w := newWorld()
 	way.set(&w.cfg)
 	cuts, op, step := 0, 0, stride(3, 1, 1)
-	w.fault.Before(func(o vfs.Op, name string) {
+	w.fault.Before(func(o vfstest.Op, name string) {
 		if op++; !changes(o) {
 			return // nothing changed since the last cut
 		}
@@ -33,12 +33,12 @@ func crashAtEveryOperation(t *testing.T, way way) {
 			return
 		}
 		for seed := range seeds {
-			c := vfs.RandomCrash(uint64(op)*seeds + seed)
+			c := vfstest.RandomCrash(uint64(op)*seeds + seed)
 			switch seed {
 			case 0:
-				c = vfs.LoseAll()
+				c = vfstest.LoseAll()
 			case 1:
-				c = vfs.KeepAll()
+				c = vfstest.KeepAll()
 			}
 			cuts++
 			if err := w.survives(w.mem.Crash(c)); err != nil {
@@ -72,8 +72,8 @@ func TestCrashDuringRepair(t *testing.T) {
 		}
 		for seed := range uint64(3) {
 			second := w.on(w.mem.Crash(tearing(uint64(n)*3 + seed)))
-			second.fault.Before(func(o vfs.Op, name string) {
-				if o == vfs.OpTruncate {
+			second.fault.Before(func(o vfstest.Op, name string) {
+				if o == vfstest.OpTruncate {
 					repairs++
 				}
 				if !changes(o) {
@@ -81,7 +81,7 @@ func TestCrashDuringRepair(t *testing.T) {
 				}
 				for again := range uint64(2) {
 					cuts++
-					c := vfs.RandomCrash(uint64(cuts))
+					c := vfstest.RandomCrash(uint64(cuts))
 					if again == 0 {
 						c = tearing(uint64(cuts))
 					}
@@ -106,11 +106,13 @@ func TestCrashDuringRepair(t *testing.T) {
 	t.Logf("%d power cuts, %d torn tails repaired", cuts, repairs)
 }
 
-func changes(o vfs.Op) bool { return o != vfs.OpOpen && o != vfs.OpRead && o != vfs.OpReadDir }
+func changes(o vfstest.Op) bool {
+	return o != vfstest.OpOpen && o != vfstest.OpRead && o != vfstest.OpReadDir
+}
 
 // tearing returns a power failure that tears as many blocks as possible.
-func tearing(seed uint64) vfs.Crash {
-	return vfs.Crash{Seed: seed, KeepBlock: 0.7, TornBlock: 0.3, KeepName: 0.9, Garbage: 0.3}
+func tearing(seed uint64) vfstest.Crash {
+	return vfstest.Crash{Seed: seed, KeepBlock: 0.7, TornBlock: 0.3, KeepName: 0.9, Garbage: 0.3}
 }
 
 // Make each operation fail in each way, in a new directory and in one that needs repair. The log
@@ -119,7 +121,7 @@ func TestFaultAtEveryOperation(t *testing.T) {
 	t.Parallel()
 	step := stride(71, 23, 1)
 	fresh := newWorld()
-	starts := []*world{fresh, needs(t, vfs.OpTruncate), needs(t, vfs.OpRename), needs(t, vfs.OpTruncate)}
+	starts := []*world{fresh, needs(t, vfstest.OpTruncate), needs(t, vfstest.OpRename), needs(t, vfstest.OpTruncate)}
 	for _, name := range []string{"IDENTITY.TEMP", "wal/00000000000000000001.9-1.broken.TEMP"} {
 		f, err := starts[3].mem.OpenFile(starts[3].cfg.Dir+"/"+name, os.O_CREATE, filePerm)
 		if err != nil {
@@ -127,7 +129,7 @@ func TestFaultAtEveryOperation(t *testing.T) {
 		}
 		f.Close()
 	}
-	for op := range vfs.OpEnd {
+	for op := range vfstest.OpEnd {
 		injected := 0
 		for _, start := range starts {
 			for n := 1; faultsAt(t, start, op, n); n += step {
@@ -142,7 +144,7 @@ func TestFaultAtEveryOperation(t *testing.T) {
 }
 
 // needs returns a world that uses an operation of the repair when it is opened.
-func needs(t *testing.T, op vfs.Op) *world {
+func needs(t *testing.T, op vfstest.Op) *world {
 	t.Helper()
 	for n := 1; n < 1000; n++ {
 		w := newWorld()
@@ -150,11 +152,11 @@ func needs(t *testing.T, op vfs.Op) *world {
 			t.Fatal(err)
 		}
 		torn := w.mem.Crash(tearing(uint64(n)))
-		probe := w.on(torn.Crash(vfs.KeepAll()))
+		probe := w.on(torn.Crash(vfstest.KeepAll()))
 		if err := probe.open(); err != nil {
 			t.Fatal(err)
 		}
-		if probe.fault.Count(op) > 0 && probe.fault.Count(vfs.OpMkdir) == 0 {
+		if probe.fault.Count(op) > 0 && probe.fault.Count(vfstest.OpMkdir) == 0 {
 			return w.on(torn)
 		}
 	}
@@ -163,18 +165,18 @@ func needs(t *testing.T, op vfs.Op) *world {
 }
 
 // faultsAt makes the nth operation of a kind fail in each way, and reports whether there was one.
-func faultsAt(t *testing.T, start *world, op vfs.Op, n int) (reached bool) {
+func faultsAt(t *testing.T, start *world, op vfstest.Op, n int) (reached bool) {
 	t.Helper()
 	return faultsIn(t, start, func(w *world) error { return w.script(5) }, op, n)
 }
 
-func faultsIn(t *testing.T, start *world, life func(*world) error, op vfs.Op, n int) (reached bool) {
+func faultsIn(t *testing.T, start *world, life func(*world) error, op vfstest.Op, n int) (reached bool) {
 	t.Helper()
 	for _, f := range []struct {
-		effect vfs.Effect
+		effect vfstest.Effect
 		err    error
-	}{{vfs.Fail, syscall.ENOSPC}, {vfs.Short, syscall.ENOSPC}, {vfs.Fail, syscall.EMFILE}, {vfs.Fail, syscall.EACCES}} {
-		w := start.on(start.mem.Crash(vfs.KeepAll()))
+	}{{vfstest.Fail, syscall.ENOSPC}, {vfstest.Short, syscall.ENOSPC}, {vfstest.Fail, syscall.EMFILE}, {vfstest.Fail, syscall.EACCES}} {
+		w := start.on(start.mem.Crash(vfstest.KeepAll()))
 		w.fault.Inject(op, n, f.effect, f.err)
 		err := life(w)
 		if w.fault.Injected() == 0 {
@@ -202,13 +204,13 @@ func faultHandled(t *testing.T, w *world, what string, err, cause error) {
 		}
 	}
 	w.mem.Kill()
-	if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatalf("%s, power cut: %v", what, err)
 	}
 	if err := w.open(); err != nil {
 		t.Fatalf("%s, restart: %v", what, err)
 	}
-	if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatalf("%s, restart, power cut: %v", what, err)
 	}
 }
@@ -229,7 +231,7 @@ func TestCleanCloseAfterACrash(t *testing.T) {
 	}
 	clean := func() bool {
 		t.Helper()
-		l, err := w.openLog(w.mem.Crash(vfs.KeepAll()))
+		l, err := w.openLog(w.mem.Crash(vfstest.KeepAll()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -247,7 +249,7 @@ func TestCleanCloseAfterACrash(t *testing.T) {
 		}
 	}
 	life(func() { w.groups[0].elect(0) })
-	w = w.on(w.mem.Crash(vfs.KeepAll()))
+	w = w.on(w.mem.Crash(vfstest.KeepAll()))
 	for range 2 {
 		life(func() { w.groups[0].append(1, 20) })
 		closeLog()

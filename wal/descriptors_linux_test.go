@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // waiting is a log output that signals when the log starts to wait for a file descriptor.
@@ -107,8 +107,8 @@ func TestReclaimWaitsForAFileDescriptor(t *testing.T) {
 		w.cfg.SpareBytes, w.cfg.RecentBytesMax = -1, 1
 		var lack atomic.Bool
 		l, g := openRunning(t, w)
-		for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpCreate, vfs.OpReadDir} {
-			w.fault.InjectIf(op, lack.Load, vfs.Fail, syscall.ENFILE)
+		for _, op := range []vfstest.Op{vfstest.OpOpen, vfstest.OpCreate, vfstest.OpReadDir} {
+			w.fault.InjectIf(op, lack.Load, vfstest.Fail, syscall.ENFILE)
 		}
 		for round := range 50 {
 			lack.Store(true)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // evictions records the files that are asked to leave the cache, and answers with err if it is set.
@@ -55,7 +56,7 @@ func restartedWorld(t *testing.T) (w *world, disk *evictions, scanned int) {
 	}
 	scanned = len(w.log.catalog.segments)
 	disk = &evictions{FS: w.mem}
-	w.fault = vfs.NewFault(disk)
+	w.fault = vfstest.NewFault(disk)
 	if err := w.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +77,7 @@ func reuseAll(t *testing.T, w *world, scanned int) {
 		if err := w.groups[0].err; err != nil {
 			t.Fatal(err)
 		}
-		if err := w.survives(w.mem.Crash(vfs.Crash{})); err != nil {
+		if err := w.survives(w.mem.Crash(vfstest.Crash{})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -91,8 +92,8 @@ func TestScannedSegmentsLeaveTheCacheBeforeReuse(t *testing.T) {
 			t.Fatalf("%v left the cache before the replay", disk.names)
 		}
 		reused := 0
-		w.fault.Before(func(o vfs.Op, name string) {
-			if o == vfs.OpRename && slices.Contains(disk.names, name) {
+		w.fault.Before(func(o vfstest.Op, name string) {
+			if o == vfstest.OpRename && slices.Contains(disk.names, name) {
 				reused++
 			}
 		})
@@ -110,10 +111,10 @@ func TestScannedSegmentIsDeletedIfItsSyncFails(t *testing.T) {
 	w, disk, scanned := restartedWorld(t)
 	var failed []string
 	fails, removed := false, 0
-	w.fault.Before(func(o vfs.Op, name string) {
-		fails = o == vfs.OpSync && len(failed) < scanned && within("(*spares).renew")
+	w.fault.Before(func(o vfstest.Op, name string) {
+		fails = o == vfstest.OpSync && len(failed) < scanned && within("(*spares).renew")
 		switch {
-		case slices.Contains(failed, name) && o == vfs.OpRemove:
+		case slices.Contains(failed, name) && o == vfstest.OpRemove:
 			removed++
 		case slices.Contains(failed, name):
 			t.Errorf("%v %s after its sync has failed", o, name)
@@ -121,7 +122,7 @@ func TestScannedSegmentIsDeletedIfItsSyncFails(t *testing.T) {
 			failed = append(failed, name)
 		}
 	})
-	w.fault.InjectIf(vfs.OpSync, func() bool { return fails }, vfs.Fail, syscall.EIO)
+	w.fault.InjectIf(vfstest.OpSync, func() bool { return fails }, vfstest.Fail, syscall.EIO)
 	reuseAll(t, w, scanned)
 	if removed != scanned || len(disk.names) > 0 {
 		t.Errorf("%d files were deleted and %d evicted, want %d and none", removed, len(disk.names), scanned)

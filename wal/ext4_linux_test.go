@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/loopdisk/disktest"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // noiseWriter appends frames of one entry to a group.
@@ -169,12 +170,12 @@ func TestControlPowerCutOfABusyLogWithoutSyncs(t *testing.T) {
 	disk := newBusyDisk(t, loopdisk.Make, 96<<20, way{BackendDirect, WritesDirect})
 	disk.cfg.SegmentBytes, disk.cfg.Node = 8<<20, 1
 	for round := range busyRounds {
-		fsys := vfs.NewFault(vfs.OS{})
+		fsys := vfstest.NewFault(vfs.OS{})
 		l, err := OpenSimulation(disk.cfg, Simulation{FS: fsys, Random: rand.NewChaCha8([32]byte{})})
 		if err != nil || !l.Stats().DirectWrites {
 			t.Fatalf("%v; want a log with direct writes", err)
 		}
-		fsys.InjectIf(vfs.OpSync, func() bool { return true }, vfs.Ignore, nil)
+		fsys.InjectIf(vfstest.OpSync, func() bool { return true }, vfstest.Ignore, nil)
 		disk.writeAndCut(t, l, round)
 		if err := disk.lost(t); errors.Is(err, codec.ErrCorrupt) {
 			t.Logf("without syncs, cut %d shows: %v", round, err)
@@ -219,8 +220,8 @@ func TestFailedSyncOnAThinVolume(t *testing.T) {
 	t.Run("copied", func(t *testing.T) { failSyncOnAThinVolume(t, Open) })
 	t.Run("in place", func(t *testing.T) {
 		failSyncOnAThinVolume(t, func(cfg Config) (*Log, error) {
-			disk := vfs.NewFault(vfs.OS{})
-			disk.InjectIf(vfs.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfs.Fail, syscall.ENOSPC)
+			disk := vfstest.NewFault(vfs.OS{})
+			disk.InjectIf(vfstest.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfstest.Fail, syscall.ENOSPC)
 			return OpenSimulation(cfg, Simulation{FS: disk, Random: rand.NewChaCha8([32]byte{})})
 		})
 	})

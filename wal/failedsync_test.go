@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Each sync fails in turn, and the system marks the data as written although it was not. The log
@@ -20,7 +21,7 @@ func TestFailedSyncIsNeverTrusted(t *testing.T) {
 	t.Parallel()
 	step := testenv.Pick(len(ways), 1) // by default, the ways take turns
 	for i, way := range ways {
-		for _, effect := range []vfs.Effect{vfs.Fail, vfs.Drop} {
+		for _, effect := range []vfstest.Effect{vfstest.Fail, vfstest.Drop} {
 			n := 1 + i%step
 			for failSync(t, way, n, effect) {
 				n += step
@@ -33,17 +34,17 @@ func TestFailedSyncIsNeverTrusted(t *testing.T) {
 }
 
 // failSync makes the nth sync of a run fail, and reports whether there was one.
-func failSync(t *testing.T, way way, n int, effect vfs.Effect) (reached bool) {
+func failSync(t *testing.T, way way, n int, effect vfstest.Effect) (reached bool) {
 	t.Helper()
 	w, syncs, spare := newWorld(), 0, false
 	way.set(&w.cfg)
-	w.fault.Before(func(o vfs.Op, _ string) {
-		if o == vfs.OpSync {
+	w.fault.Before(func(o vfstest.Op, _ string) {
+		if o == vfstest.OpSync {
 			syncs++
 			spare = spare || (syncs == n && preparing())
 		}
 	})
-	w.fault.Inject(vfs.OpSync, n, effect, syscall.EIO)
+	w.fault.Inject(vfstest.OpSync, n, effect, syscall.EIO)
 	err := w.script(4)
 	w.fault.Before(nil)
 	var want error
@@ -69,7 +70,7 @@ func (w *world) restartsWhole() error {
 	if err := w.short(); err != nil {
 		return err
 	}
-	return errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfs.LoseAll())))
+	return errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfstest.LoseAll())))
 }
 
 // roomyWorld returns an open log whose segment has room for many batches, and counts how often it
@@ -97,7 +98,7 @@ func TestFullDiskAtTheSyncStopsTheLog(t *testing.T) {
 	for _, way := range ways {
 		for _, size := range []int{100, 20 * pageBytes} { // within a segment, and at its end
 			w, asked := roomyWorld(t, way)
-			w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.ENOSPC)
+			w.fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.ENOSPC)
 			g := w.groups[0]
 			g.append(1, size)
 			w.pump()
@@ -117,15 +118,15 @@ func TestFullDiskBeforeTheSyncDoesNotStopTheLog(t *testing.T) {
 	t.Parallel()
 	for _, way := range []way{{BackendDirect, WritesBuffered}, {BackendDirect, WritesDirect}} {
 		w, asked := roomyWorld(t, way)
-		w.fault.Inject(vfs.OpWrite, 1, vfs.Short, syscall.ENOSPC)
+		w.fault.Inject(vfstest.OpWrite, 1, vfstest.Short, syscall.ENOSPC)
 		w.groups[0].append(1, 3*pageBytes)
 		w.pump()
-		if err := errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfs.LoseAll()))); err != nil || *asked != 1 {
+		if err := errors.Join(w.groups[0].err, w.survives(w.mem.Crash(vfstest.LoseAll()))); err != nil || *asked != 1 {
 			t.Fatalf("%v: %v, after asking for space %d times", way, err, *asked)
 		}
-		w.fault.Inject(vfs.OpWrite, 1, vfs.Short, syscall.ENOSPC)
-		w.fault.Inject(vfs.OpTruncate, 1, vfs.Fail, syscall.ENOSPC)
-		if err := errors.Join(w.close(), w.survives(w.mem.Crash(vfs.LoseAll()))); err != nil || w.fault.Injected() != 3 {
+		w.fault.Inject(vfstest.OpWrite, 1, vfstest.Short, syscall.ENOSPC)
+		w.fault.Inject(vfstest.OpTruncate, 1, vfstest.Fail, syscall.ENOSPC)
+		if err := errors.Join(w.close(), w.survives(w.mem.Crash(vfstest.LoseAll()))); err != nil || w.fault.Injected() != 3 {
 			t.Errorf("%v, at the close: %v, after %d faults", way, err, w.fault.Injected())
 		}
 	}
@@ -137,13 +138,13 @@ func TestFullDiskAtTheDirectorySyncStopsTheLog(t *testing.T) {
 	t.Parallel()
 	w, asked := roomyWorld(t, ways[0])
 	ofMark := false
-	w.fault.Before(func(_ vfs.Op, name string) { ofMark = name == w.cfg.Dir })
+	w.fault.Before(func(_ vfstest.Op, name string) { ofMark = name == w.cfg.Dir })
 	once := true
-	w.fault.InjectIf(vfs.OpSyncDir, func() bool {
+	w.fault.InjectIf(vfstest.OpSyncDir, func() bool {
 		fails := ofMark && once
 		once = once && !fails
 		return fails
-	}, vfs.Fail, syscall.ENOSPC)
+	}, vfstest.Fail, syscall.ENOSPC)
 	g := w.groups[0]
 	for range 10 {
 		g.append(1, 8*pageBytes)
@@ -162,11 +163,11 @@ type wrapped struct{ vfs.FS }
 func afterFailedSync(t *testing.T, way way) *world {
 	t.Helper()
 	w, _ := roomyWorld(t, way)
-	w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	w.fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
 	w.groups[0].append(1, 3*pageBytes)
 	w.pump()
 	w.mem.Kill()
-	w.fault = vfs.NewFault(wrapped{w.mem})
+	w.fault = vfstest.NewFault(wrapped{w.mem})
 	return w
 }
 
@@ -175,12 +176,12 @@ func afterFailedSync(t *testing.T, way way) *world {
 func TestRecoveryFromAFailedSyncIsInterrupted(t *testing.T) {
 	t.Parallel()
 	copying := func() bool { return within("(*scan).replaceTail") }
-	for name, prepare := range map[string]func(*vfs.Fault){
-		"room":      func(*vfs.Fault) {},
-		"full disk": func(f *vfs.Fault) { f.SetFree(1) },
-		"quota":     func(f *vfs.Fault) { f.InjectIf(vfs.OpWrite, copying, vfs.Short, syscall.EDQUOT) },
-		"full pool": func(f *vfs.Fault) { f.InjectIf(vfs.OpSync, copying, vfs.Drop, syscall.ENOSPC) },
-		"held file": func(f *vfs.Fault) { f.InjectIf(vfs.OpRename, copying, vfs.Fail, fs.ErrPermission) },
+	for name, prepare := range map[string]func(*vfstest.Fault){
+		"room":      func(*vfstest.Fault) {},
+		"full disk": func(f *vfstest.Fault) { f.SetFree(1) },
+		"quota":     func(f *vfstest.Fault) { f.InjectIf(vfstest.OpWrite, copying, vfstest.Short, syscall.EDQUOT) },
+		"full pool": func(f *vfstest.Fault) { f.InjectIf(vfstest.OpSync, copying, vfstest.Drop, syscall.ENOSPC) },
+		"held file": func(f *vfstest.Fault) { f.InjectIf(vfstest.OpRename, copying, vfstest.Fail, fs.ErrPermission) },
 	} {
 		for _, way := range ways[:testenv.Pick(1, len(ways))] {
 			for n, killed := 1, true; killed; n++ {
@@ -188,7 +189,7 @@ func TestRecoveryFromAFailedSyncIsInterrupted(t *testing.T) {
 				prepare(w.fault)
 				var err error
 				killed, err = w.until(n, w.short)
-				for _, crash := range []vfs.Crash{vfs.LoseAll(), {KeepName: 1}, vfs.RandomCrash(uint64(n))} {
+				for _, crash := range []vfstest.Crash{vfstest.LoseAll(), {KeepName: 1}, vfstest.RandomCrash(uint64(n))} {
 					err = errors.Join(err, w.survives(w.mem.Crash(crash)))
 				}
 				if err = errors.Join(err, w.restartsWhole()); err != nil {
@@ -202,7 +203,7 @@ func TestRecoveryFromAFailedSyncIsInterrupted(t *testing.T) {
 func TestFailedSyncOfTheCopyFailsOpen(t *testing.T) {
 	t.Parallel()
 	w := afterFailedSync(t, ways[0])
-	w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	w.fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
 	if err := w.open(); !errors.Is(err, syscall.EIO) {
 		t.Errorf("Open: %v, want EIO", err)
 	}
@@ -217,10 +218,10 @@ func TestFullDiskOpensWithoutDirectIO(t *testing.T) {
 	w, _ := roomyWorld(t, ways[0])
 	w.mem.Kill()
 	w.fault.SetFree(1)
-	w.fault.InjectIf(vfs.OpOpen, func() bool { return within("(*scan).rewritePastCache") }, vfs.Fail, syscall.EINVAL)
+	w.fault.InjectIf(vfstest.OpOpen, func() bool { return within("(*scan).rewritePastCache") }, vfstest.Fail, syscall.EINVAL)
 	rewritten := false
-	w.fault.Before(func(o vfs.Op, _ string) {
-		rewritten = rewritten || (o == vfs.OpWrite && within("(*scan).rewriteTail"))
+	w.fault.Before(func(o vfstest.Op, _ string) {
+		rewritten = rewritten || (o == vfstest.OpWrite && within("(*scan).rewriteTail"))
 	})
 	if err := w.open(); err != nil || !rewritten {
 		t.Errorf("Open: %v; the last batch was rewritten: %v", err, rewritten)
@@ -240,9 +241,9 @@ func TestDestroyedLastPageIsAWarning(t *testing.T) {
 		}
 		acknowledged := g.last()
 		var left *vfs.Mem
-		w.fault.Before(func(o vfs.Op, _ string) {
-			if o == vfs.OpSync && left == nil {
-				left = w.mem.Crash(vfs.Crash{DestroyPage: 1, Garbage: garbage})
+		w.fault.Before(func(o vfstest.Op, _ string) {
+			if o == vfstest.OpSync && left == nil {
+				left = w.mem.Crash(vfstest.Crash{DestroyPage: 1, Garbage: garbage})
 			}
 		})
 		g.append(1, 20)
@@ -269,13 +270,13 @@ func TestOpenKeepsWhatItHasReadFromTheCache(t *testing.T) {
 	t.Parallel()
 	for _, free := range []int64{0, 1} { // unknown, and nearly none
 		w, _ := roomyWorld(t, ways[0])
-		w.fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+		w.fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
 		w.groups[0].append(1, 3*pageBytes)
 		w.pump()
 		tail := place{fs: w.mem, cfg: w.cfg}.tail(t)
 		w.fault.SetFree(free)
-		w.fault.Before(func(o vfs.Op, name string) {
-			if o == vfs.OpSyncDir && name == filepath.Dir(tail) { // after the scan
+		w.fault.Before(func(o vfstest.Op, name string) {
+			if o == vfstest.OpSyncDir && name == filepath.Dir(tail) { // after the scan
 				if err := w.mem.Reread(tail); err != nil {
 					t.Error(err)
 				}
@@ -307,8 +308,8 @@ func (f bufferingFile) WriteAt(b []byte, at int64) (int, error) {
 func TestFullDiskOpensBelowAWrapperWithItsOwnMemory(t *testing.T) {
 	t.Parallel()
 	w, _ := roomyWorld(t, way{BackendDirect, WritesBuffered})
-	w.fault = vfs.NewFault(buffering{w.mem})
-	w.fault.InjectIf(vfs.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfs.Fail, syscall.ENOSPC)
+	w.fault = vfstest.NewFault(buffering{w.mem})
+	w.fault.InjectIf(vfstest.OpWrite, func() bool { return within("(*scan).replaceTail") }, vfstest.Fail, syscall.ENOSPC)
 	if err := w.restartsWhole(); err != nil || w.fault.Injected() == 0 {
 		t.Errorf("%v, after %d refused copies", err, w.fault.Injected())
 	}

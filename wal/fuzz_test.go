@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // FuzzRecord decodes any data without a panic, and encodes and decodes a record.
@@ -75,7 +76,7 @@ func FuzzOpenDamaged(f *testing.F) {
 	f.Add(uint16(5000), uint16(5000), make([]byte, 600))
 	disk, cfg, model := damageable(f)
 	f.Fuzz(func(t *testing.T, at, cut uint16, junk []byte) {
-		mem := disk.Crash(vfs.KeepAll())
+		mem := disk.Crash(vfstest.KeepAll())
 		p := place{fs: mem, cfg: cfg, open: func() (*Log, error) {
 			return OpenSimulation(cfg, Simulation{FS: mem, Manual: true})
 		}}
@@ -137,7 +138,7 @@ func damageable(t testing.TB) (*vfs.Mem, Config, []codec.Entry) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return mem.Crash(vfs.KeepAll()), cfg, p.now().entries
+	return mem.Crash(vfstest.KeepAll()), cfg, p.now().entries
 }
 
 // FuzzOperations compares sequences of writes, truncations, votes, reads, crashes and clean closes
@@ -244,7 +245,7 @@ func fuzzRestart(w *world, op, arg byte) error {
 			return err
 		}
 	default: // power failure
-		next := w.on(w.mem.Crash(vfs.RandomCrash(uint64(arg))))
+		next := w.on(w.mem.Crash(vfstest.RandomCrash(uint64(arg))))
 		*w = *next
 	}
 	w.idle = map[codec.GroupID]bool{2: arg&1 != 0}

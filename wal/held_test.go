@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // A running log is refused twice whenever it opens or shortens a segment, and the power is cut
@@ -25,11 +25,11 @@ func TestLogWaitsForHeldSegments(t *testing.T) {
 }
 
 func refuseSegments(t *testing.T, backend Backend) {
-	ops := []vfs.Op{vfs.OpOpen, vfs.OpCreate, vfs.OpTruncate}
+	ops := []vfstest.Op{vfstest.OpOpen, vfstest.OpCreate, vfstest.OpTruncate}
 	w := newWorldOf(4)
 	w.cfg.Backend = backend
 	calls, held := 0, false
-	w.fault.Before(func(o vfs.Op, name string) {
+	w.fault.Before(func(o vfstest.Op, name string) {
 		held = false
 		if !slices.Contains(ops, o) || w.phase != opened || !strings.Contains(name, "0000") {
 			return
@@ -37,13 +37,13 @@ func refuseSegments(t *testing.T, backend Backend) {
 		calls++
 		held = calls%3 != 0
 		if calls%testenv.Pick(15, 3) == 2 {
-			if err := w.survives(w.mem.Crash(vfs.RandomCrash(uint64(calls)))); err != nil {
+			if err := w.survives(w.mem.Crash(vfstest.RandomCrash(uint64(calls)))); err != nil {
 				t.Errorf("power cut while %s is held: %v", name, err)
 			}
 		}
 	})
 	for _, op := range ops {
-		w.fault.InjectIf(op, func() bool { return held }, vfs.Fail, syscall.EBUSY)
+		w.fault.InjectIf(op, func() bool { return held }, vfstest.Fail, syscall.EBUSY)
 	}
 	if err := w.busy(8); err != nil || calls == 0 {
 		t.Errorf("after %d calls: %v", calls, err)
@@ -56,11 +56,11 @@ func TestReclaimerDoesNotWaitForAHeldMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorldOf(4)
 		held, paused := false, false
-		w.fault.Before(func(_ vfs.Op, name string) {
+		w.fault.Before(func(_ vfstest.Op, name string) {
 			paused = paused || (w.log != nil && w.log.reclaimer.paused.Load())
 			held = !held && strings.HasSuffix(name, markName+tempSuffix)
 		})
-		w.fault.InjectIf(vfs.OpCreate, func() bool { return held }, vfs.Fail, syscall.EBUSY)
+		w.fault.InjectIf(vfstest.OpCreate, func() bool { return held }, vfstest.Fail, syscall.EBUSY)
 		if err := w.busy(8); err != nil || !paused {
 			t.Errorf("paused: %t; %v", paused, err)
 		}
@@ -84,8 +84,8 @@ func TestReclaimerDoesNotWaitForAHeldSegment(t *testing.T) {
 
 		oldest, held := w.log.catalog.segments[0].name, false
 		released := time.Now().Add(time.Minute)
-		w.fault.Before(func(_ vfs.Op, name string) { held = name == oldest && time.Now().Before(released) })
-		w.fault.InjectIf(vfs.OpOpen, func() bool { return held }, vfs.Fail, syscall.EBUSY)
+		w.fault.Before(func(_ vfstest.Op, name string) { held = name == oldest && time.Now().Before(released) })
+		w.fault.InjectIf(vfstest.OpOpen, func() bool { return held }, vfstest.Fail, syscall.EBUSY)
 		for range 40 {
 			busy.append(1, 900)
 			busy.purge(2)

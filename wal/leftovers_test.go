@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // holder plays a program that opens the file of the nth rename or deletion, and keeps it for a
@@ -23,22 +24,22 @@ type holder struct {
 	seen            int
 }
 
-func (h *holder) attach(w *world, each func(vfs.Op)) {
-	w.fault.Before(func(o vfs.Op, name string) {
+func (h *holder) attach(w *world, each func(vfstest.Op)) {
+	w.fault.Before(func(o vfstest.Op, name string) {
 		h.current = name
 		if h.held != "" {
 			h.operations--
 		}
 		// Without its identity there is no log, so that rename is no housekeeping.
-		if (o == vfs.OpRemove || o == vfs.OpRename) && filepath.Base(name) != identityName+tempSuffix {
+		if (o == vfstest.OpRemove || o == vfstest.OpRename) && filepath.Base(name) != identityName+tempSuffix {
 			if h.seen++; h.seen == h.nth {
 				h.held = name
 			}
 		}
 		each(o)
 	})
-	for _, op := range []vfs.Op{vfs.OpRemove, vfs.OpRename} {
-		w.fault.InjectIf(op, func() bool { return h.current == h.held && h.operations > 0 }, vfs.Fail, syscall.EACCES)
+	for _, op := range []vfstest.Op{vfstest.OpRemove, vfstest.OpRename} {
+		w.fault.InjectIf(op, func() bool { return h.current == h.held && h.operations > 0 }, vfstest.Fail, syscall.EACCES)
 	}
 }
 
@@ -52,7 +53,7 @@ func TestRefusedHousekeeping(t *testing.T) {
 			w.cfg.Backend = backend
 			h := &holder{nth: nth, operations: []int{3, 60, 1 << 30}[nth%3]}
 			cuts := 0
-			h.attach(w, func(o vfs.Op) {
+			h.attach(w, func(o vfstest.Op) {
 				if h.held == "" || !changes(o) {
 					return
 				}
@@ -60,7 +61,7 @@ func TestRefusedHousekeeping(t *testing.T) {
 					return
 				}
 				clear(w.gone) // a late deletion need not be durable
-				if err := w.survives(w.mem.Crash(vfs.RandomCrash(uint64(nth<<16 + cuts)))); err != nil {
+				if err := w.survives(w.mem.Crash(vfstest.RandomCrash(uint64(nth<<16 + cuts)))); err != nil {
 					t.Fatalf("%v, %s held, power cut %d: %v", backend, h.held, cuts, err)
 				}
 			})
@@ -96,12 +97,12 @@ func TestLeftoverNameIsNotReused(t *testing.T) {
 		}
 	}
 	refused := false
-	w.fault.Before(func(o vfs.Op, name string) {
-		if refused = held[name]; refused && o != vfs.OpRemove {
+	w.fault.Before(func(o vfstest.Op, name string) {
+		if refused = held[name]; refused && o != vfstest.OpRemove {
 			t.Fatalf("%v %s", o, name)
 		}
 	})
-	w.fault.InjectIf(vfs.OpRemove, func() bool { return refused }, vfs.Fail, syscall.EACCES)
+	w.fault.InjectIf(vfstest.OpRemove, func() bool { return refused }, vfstest.Fail, syscall.EACCES)
 	w.idle = nil
 	if err := w.open(); err != nil {
 		t.Fatal(err)
@@ -128,9 +129,9 @@ func TestRefusedHousekeepingIsRepeated(t *testing.T) {
 			var released, refused atomic.Bool
 			w := newWorld()
 			w.cfg.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
-			w.fault.Before(func(_ vfs.Op, name string) { refused.Store(isHeld(name) && !released.Load()) })
-			w.fault.InjectIf(vfs.OpRemove, refused.Load, vfs.Fail, syscall.EACCES)
-			w.fault.InjectIf(vfs.OpRename, refused.Load, vfs.Fail, syscall.EACCES)
+			w.fault.Before(func(_ vfstest.Op, name string) { refused.Store(isHeld(name) && !released.Load()) })
+			w.fault.InjectIf(vfstest.OpRemove, refused.Load, vfstest.Fail, syscall.EACCES)
+			w.fault.InjectIf(vfstest.OpRename, refused.Load, vfstest.Fail, syscall.EACCES)
 			l, err := OpenSimulation(w.cfg, Simulation{FS: w.fault, Random: bytes.NewReader(make([]byte, 16))})
 			if err != nil {
 				t.Fatal(err)
@@ -167,15 +168,15 @@ func TestOpenBesideUnreadableDeadSegment(t *testing.T) {
 	w := newWorldOf(4)
 	w.cfg.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	first, current := segmentName(segmentFolderOf(&w.cfg), 1), ""
-	w.fault.Before(func(_ vfs.Op, name string) { current = name })
+	w.fault.Before(func(_ vfstest.Op, name string) { current = name })
 	refused := false
 	refuse := func() bool {
 		refused = refused || current == first
 		return current == first
 	}
-	w.fault.InjectIf(vfs.OpRemove, refuse, vfs.Fail, syscall.EACCES)
-	w.fault.InjectIf(vfs.OpRename, refuse, vfs.Fail, syscall.EACCES)
-	w.fault.InjectIf(vfs.OpOpen, func() bool { return refused && current == first }, vfs.Fail, syscall.EACCES)
+	w.fault.InjectIf(vfstest.OpRemove, refuse, vfstest.Fail, syscall.EACCES)
+	w.fault.InjectIf(vfstest.OpRename, refuse, vfstest.Fail, syscall.EACCES)
+	w.fault.InjectIf(vfstest.OpOpen, func() bool { return refused && current == first }, vfstest.Fail, syscall.EACCES)
 	if err := w.busy(8); err != nil || !refused {
 		t.Fatalf("refused %v, %v", refused, err)
 	}
@@ -190,9 +191,9 @@ func TestTidwallBesideAKeptSegment(t *testing.T) {
 	w := newWorld()
 	w.cfg.Dir, w.cfg.Backend, w.cfg.Writes = t.TempDir(), BackendTidwall, WritesAuto
 	first, held := segmentName(segmentFolderOf(&w.cfg), 1), false
-	disk := vfs.NewFault(vfs.OS{})
-	disk.Before(func(_ vfs.Op, name string) { held = name == first })
-	disk.InjectIf(vfs.OpRemove, func() bool { return held }, vfs.Fail, syscall.EACCES)
+	disk := vfstest.NewFault(vfs.OS{})
+	disk.Before(func(_ vfstest.Op, name string) { held = name == first })
+	disk.InjectIf(vfstest.OpRemove, func() bool { return held }, vfstest.Fail, syscall.EACCES)
 	for range 2 {
 		on := Simulation{FS: disk, Random: bytes.NewReader(make([]byte, 16)), Manual: true}
 		l, err := open(w.cfg, on, openTidwall)

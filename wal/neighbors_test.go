@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // interleaved returns a log in which groups have taken turns to write frames of about 1 KiB.
@@ -216,7 +217,7 @@ func TestReadStopsAtDamageAmongOtherGroups(t *testing.T) {
 		}
 		for _, ref := range refs[:frames] {
 			flip := func() {
-				if err := mem.Flip(in.name, int64(ref.at.offset+ref.at.bytes/2), 1); err != nil {
+				if err := vfstest.Flip(mem, in.name, int64(ref.at.offset+ref.at.bytes/2), 1); err != nil {
 					t.Fatal(err)
 				}
 			}

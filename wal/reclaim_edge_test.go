@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // fill returns the data size with which a frame of one entry ends the given number of bytes before
@@ -44,7 +45,7 @@ func TestReclaimKeepsTheLastRecord(t *testing.T) {
 	if len(c.segments) != 2 || c.live != 0 || c.tail().bytes != 0 {
 		t.Fatalf("%d segments, %d bytes live, %d in the tail", len(c.segments), c.live, c.tail().bytes)
 	}
-	if err := w.survives(w.mem.Crash(vfs.KeepAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.KeepAll())); err != nil {
 		t.Fatal(err)
 	}
 	p.append(1, 10)
@@ -54,7 +55,7 @@ func TestReclaimKeepsTheLastRecord(t *testing.T) {
 	if s := w.log.Stats(); s.Segments != 1 || s.ReclaimedSegments != 1 {
 		t.Fatalf("%+v", s)
 	}
-	if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.close(); err != nil {
@@ -75,12 +76,12 @@ func TestReclaimOfASegmentThatWasContinued(t *testing.T) {
 	w.pump()
 	p.append(1, 100)
 	continued := 0
-	w.fault.Before(func(o vfs.Op, name string) {
-		if o != vfs.OpSync {
+	w.fault.Before(func(o vfstest.Op, name string) {
+		if o != vfstest.OpSync {
 			return
 		}
 		for seed := range uint64(20) {
-			next := w.on(w.mem.Crash(vfs.Crash{Seed: seed, KeepName: 1, KeepBlock: 0.5, Garbage: 0.5}))
+			next := w.on(w.mem.Crash(vfstest.Crash{Seed: seed, KeepName: 1, KeepBlock: 0.5, Garbage: 0.5}))
 			if err := next.open(); err != nil {
 				t.Fatal(err)
 			}
@@ -117,7 +118,7 @@ func afterContinued(t *testing.T, w *world) {
 	if s := w.log.Stats(); s.ReclaimedSegments == 0 {
 		t.Fatalf("%+v", s)
 	}
-	if err := w.survives(w.mem.Crash(vfs.KeepAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.KeepAll())); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -189,8 +190,8 @@ func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 	var told bytes.Buffer
 	w.log.cfg.Logger = slog.New(slog.NewTextHandler(&told, nil))
 	failing := true
-	for _, op := range []vfs.Op{vfs.OpRead, vfs.OpOpen} {
-		w.fault.InjectIf(op, func() bool { return failing }, vfs.Fail, syscall.ENOMEM)
+	for _, op := range []vfstest.Op{vfstest.OpRead, vfstest.OpOpen} {
+		w.fault.InjectIf(op, func() bool { return failing }, vfstest.Fail, syscall.ENOMEM)
 		for range 4 {
 			w.groups[1].append(1, 10)
 			w.pump()
@@ -220,7 +221,7 @@ func TestReclaimGoesOnAfterAReadError(t *testing.T) {
 func TestReclaimMeetsDamage(t *testing.T) {
 	t.Parallel()
 	for what, harm := range map[string]func(mem *vfs.Mem, name string) error{
-		"a bit": func(mem *vfs.Mem, name string) error { return mem.Flip(name, 300, 1) },
+		"a bit": func(mem *vfs.Mem, name string) error { return vfstest.Flip(mem, name, 300, 1) },
 		"the end": func(mem *vfs.Mem, name string) error {
 			f, err := mem.OpenFile(name, os.O_RDWR, 0)
 			if err != nil {
@@ -299,15 +300,15 @@ func TestReclaimMovesValuesUnread(t *testing.T) {
 		p.append(1, 500)
 		w.pump()
 	}
-	reads := w.fault.Count(vfs.OpRead)
+	reads := w.fault.Count(vfstest.OpRead)
 	p.purge(0)
 	for range 10 {
 		w.pump()
 	}
-	if stats := w.log.Stats(); stats.ReclaimedSegments < 3 || stats.MovedRecords == 0 || w.fault.Count(vfs.OpRead) != reads {
-		t.Errorf("%+v after %d reads, want three segments freed by moves, and no read", stats, w.fault.Count(vfs.OpRead)-reads)
+	if stats := w.log.Stats(); stats.ReclaimedSegments < 3 || stats.MovedRecords == 0 || w.fault.Count(vfstest.OpRead) != reads {
+		t.Errorf("%+v after %d reads, want three segments freed by moves, and no read", stats, w.fault.Count(vfstest.OpRead)-reads)
 	}
-	if err := w.survives(w.mem.Crash(vfs.KeepAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.KeepAll())); err != nil {
 		t.Fatal(err)
 	}
 }

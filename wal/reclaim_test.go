@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // busy runs a script with reclamation: groups 0 and 1 write and purge, group 2 lags behind, and
@@ -110,23 +111,23 @@ func TestCrashWhileReclaiming(t *testing.T) {
 	seeds, step := testenv.Pick[uint64](3, 10), stride(3, 1, 1)
 	w := newWorldOf(4)
 	cuts, op, unlinks := 0, 0, 0
-	w.fault.Before(func(o vfs.Op, name string) {
+	w.fault.Before(func(o vfstest.Op, name string) {
 		if op++; !changes(o) {
 			return
 		}
-		if o == vfs.OpRemove || o == vfs.OpRename && within("(*spares).keep") {
+		if o == vfstest.OpRemove || o == vfstest.OpRename && within("(*spares).keep") {
 			unlinks++
 		}
 		if op%step != 0 {
 			return
 		}
 		for seed := range seeds {
-			c := vfs.RandomCrash(uint64(op)*seeds + seed)
+			c := vfstest.RandomCrash(uint64(op)*seeds + seed)
 			switch seed {
 			case 0:
-				c = vfs.LoseAll()
+				c = vfstest.LoseAll()
 			case 1:
-				c = vfs.KeepAll()
+				c = vfstest.KeepAll()
 			}
 			cuts++
 			if err := w.survives(w.mem.Crash(c)); err != nil {
@@ -175,8 +176,8 @@ func TestCrashAfterACrashWhileReclaiming(t *testing.T) {
 	step := testenv.Pick(307, 11)
 	var points []int // at regular steps, and whenever a mark is written or a file deleted
 	probe, op := newWorldOf(4), 0
-	probe.fault.Before(func(o vfs.Op, name string) {
-		if op++; op%step == 0 || o == vfs.OpRename || o == vfs.OpRemove && testenv.Long() || o == vfs.OpSyncDir && label(name) == "wal" {
+	probe.fault.Before(func(o vfstest.Op, name string) {
+		if op++; op%step == 0 || o == vfstest.OpRename || o == vfstest.OpRemove && testenv.Long() || o == vfstest.OpSyncDir && label(name) == "wal" {
 			points = append(points, op)
 		}
 	})
@@ -222,15 +223,15 @@ func TestCrashAfterAKillWhileReclaiming(t *testing.T) {
 		}
 		w := first.on(first.mem)
 		cuts := uint64(0)
-		w.fault.Before(func(o vfs.Op, name string) {
+		w.fault.Before(func(o vfstest.Op, name string) {
 			if !changes(o) {
 				return
 			}
-			if o == vfs.OpRemove && label(name) == "segment" {
+			if o == vfstest.OpRemove && label(name) == "segment" {
 				swept++
 			}
 			cuts++
-			for _, c := range []vfs.Crash{vfs.LoseAll(), vfs.RandomCrash(uint64(n)<<16 + cuts)} {
+			for _, c := range []vfstest.Crash{vfstest.LoseAll(), vfstest.RandomCrash(uint64(n)<<16 + cuts)} {
 				if err := w.survives(w.mem.Crash(c)); err != nil {
 					t.Fatalf("killed at %d, then %+v before %v %s: %v", n, c, o, name, err)
 				}
@@ -255,14 +256,14 @@ func reclaimSteps(t *testing.T) (rounds [][]int) {
 	t.Helper()
 	var steps []int
 	probe, op := newWorldOf(4), 0
-	probe.fault.Before(func(o vfs.Op, name string) {
+	probe.fault.Before(func(o vfstest.Op, name string) {
 		op++
 		reclaiming := len(steps) > 0 || filepath.Base(name) == markName+tempSuffix
 		if !reclaiming || !changes(o) {
 			return
 		}
 		steps = append(steps, op)
-		if o == vfs.OpSyncDir && name == segmentFolderOf(&probe.cfg) {
+		if o == vfstest.OpSyncDir && name == segmentFolderOf(&probe.cfg) {
 			rounds = append(rounds, steps)
 			steps = nil
 		}
@@ -278,8 +279,8 @@ func reclaimSteps(t *testing.T) (rounds [][]int) {
 func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 	t.Helper()
 	opening, op := true, 0
-	w.fault.Before(func(o vfs.Op, name string) {
-		if o == vfs.OpRemove && opening && label(name) == "segment" {
+	w.fault.Before(func(o vfstest.Op, name string) {
+		if o == vfstest.OpRemove && opening && label(name) == "segment" {
 			swept++
 		}
 		if op++; !changes(o) || op%stride(1, 1, 1) != 0 {
@@ -288,7 +289,7 @@ func lifeAfter(t *testing.T, w *world, what string) (cuts, swept int) {
 		cuts++
 		c := tearing(uint64(cuts))
 		if cuts%2 == 0 {
-			c = vfs.RandomCrash(uint64(cuts))
+			c = vfstest.RandomCrash(uint64(cuts))
 		}
 		if err := w.survives(w.mem.Crash(c)); err != nil {
 			t.Fatalf("%s, then %+v before %v %s: %v", what, c, o, name, err)
@@ -319,13 +320,13 @@ func TestFaultWhileReclaiming(t *testing.T) {
 	t.Parallel()
 	step := stride(151, 37, 3)
 	start := newWorldOf(4)
-	for op := range vfs.OpEnd {
+	for op := range vfstest.OpEnd {
 		injected := 0
 		for n := 1; faultsIn(t, start, func(w *world) error { return w.busy(10) }, op, n); n += step {
 			injected++
 		}
 		t.Logf("%v: %d operations failed, 4 ways each", op, injected)
-		if injected == 0 && op != vfs.OpTruncate && op != vfs.OpMkdir {
+		if injected == 0 && op != vfstest.OpTruncate && op != vfstest.OpMkdir {
 			t.Errorf("%v: nothing was injected", op)
 		}
 	}

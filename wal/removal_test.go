@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // comeAndGo runs the log several times with random writes of all groups, which are also closed,
@@ -102,17 +102,17 @@ func TestCrashWhileGroupsComeAndGo(t *testing.T) {
 			w.cfg.Backend = BackendTidwall
 		}
 		op := uint64(0)
-		w.fault.Before(func(o vfs.Op, name string) {
+		w.fault.Before(func(o vfstest.Op, name string) {
 			if op++; !changes(o) || op%step != 0 {
 				return
 			}
 			for seed := range seeds {
-				c := vfs.RandomCrash(run<<32 + op*seeds + seed)
+				c := vfstest.RandomCrash(run<<32 + op*seeds + seed)
 				switch seed {
 				case 0:
-					c = vfs.LoseAll()
+					c = vfstest.LoseAll()
 				case 1:
-					c = vfs.KeepAll()
+					c = vfstest.KeepAll()
 				}
 				cuts++
 				if err := w.survives(w.mem.Crash(c)); err != nil {
@@ -148,12 +148,12 @@ func TestCrashAfterACrashWhileGroupsComeAndGo(t *testing.T) {
 			break
 		}
 		w := first.on(first.mem.Crash(tearing(uint64(n))))
-		w.fault.Before(func(o vfs.Op, name string) {
+		w.fault.Before(func(o vfstest.Op, name string) {
 			if !changes(o) {
 				return
 			}
 			cuts++
-			c := vfs.RandomCrash(uint64(cuts))
+			c := vfstest.RandomCrash(uint64(cuts))
 			if err := w.survives(w.mem.Crash(c)); err != nil {
 				t.Fatalf("first life cut at %d, then %+v before %v %s: %v", n, c, o, name, err)
 			}
@@ -170,12 +170,12 @@ func TestFaultWhileGroupsComeAndGo(t *testing.T) {
 	t.Parallel()
 	step := stride(53, 17, 3)
 	start := newWorldOf(4)
-	for op := range vfs.OpEnd {
+	for op := range vfstest.OpEnd {
 		injected := 0
 		for n := 1; faultsIn(t, start, func(w *world) error { return w.comeAndGo(5, 2, 50) }, op, n); n += step {
 			injected++
 		}
-		if injected == 0 && op != vfs.OpTruncate && op != vfs.OpMkdir {
+		if injected == 0 && op != vfstest.OpTruncate && op != vfstest.OpMkdir {
 			t.Errorf("%v: nothing was injected", op)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // filled writes frames until the disk, which has the given room, is full and the log has stopped.
@@ -19,7 +19,7 @@ func filled(t *testing.T, backend Backend, room int64, size int) (w *world, disk
 	w = newWorldOf(1)
 	w.cfg.Backend = backend
 	disk = &fullDisk{w.mem, []string{w.cfg.Dir, segmentFolderOf(&w.cfg)}, room}
-	w.fault = vfs.NewFault(disk)
+	w.fault = vfstest.NewFault(disk)
 	if err := w.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestRepairOnAFullDisk(t *testing.T) {
 			}
 			w.pump()
 			w.mem.Kill()
-			if err := errors.Join(w.mem.Remove(filepath.Join(w.cfg.Dir, hintName)), w.mem.Flip(tail, end, 1)); err != nil {
+			if err := errors.Join(w.mem.Remove(filepath.Join(w.cfg.Dir, hintName)), vfstest.Flip(w.mem, tail, end, 1)); err != nil {
 				t.Fatal(err)
 			}
 			disk := &fullDisk{w.mem, []string{w.cfg.Dir, segmentFolderOf(&w.cfg)}, 0}

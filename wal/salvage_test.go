@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/codec"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // purgesDamage makes the groups of a world purge what the log reports as damaged. The result runs
@@ -58,7 +58,7 @@ func TestDamageIsSalvagedWhereverItIs(t *testing.T) {
 	for offset := int64(0); offset < 2000; offset += 23 {
 		w := crowdWithEveryKind(t)
 		settle, name := purgesDamage(w), w.log.catalog.segments[0].name
-		if err := w.mem.Flip(name, offset, 0x80); err != nil {
+		if err := vfstest.Flip(w.mem, name, offset, 0x80); err != nil {
 			t.Fatal(err)
 		}
 		settle()
@@ -78,12 +78,12 @@ func TestCrashDuringSalvage(t *testing.T) {
 	w := crowdWithEveryKind(t)
 	settle := purgesDamage(w)
 	frame, _ := w.log.catalog.find(2, 1)
-	if err := w.mem.Flip(w.log.catalog.segments[0].name, int64(frame.at.offset+frame.at.bytes-1), 1); err != nil {
+	if err := vfstest.Flip(w.mem, w.log.catalog.segments[0].name, int64(frame.at.offset+frame.at.bytes-1), 1); err != nil {
 		t.Fatal(err)
 	}
 	refused, opened := 0, 0
-	w.fault.Before(func(o vfs.Op, name string) {
-		for _, cut := range []vfs.Crash{vfs.LoseAll(), vfs.KeepAll(), vfs.RandomCrash(uint64(refused + opened))} {
+	w.fault.Before(func(o vfstest.Op, name string) {
+		for _, cut := range []vfstest.Crash{vfstest.LoseAll(), vfstest.KeepAll(), vfstest.RandomCrash(uint64(refused + opened))} {
 			switch err := w.survives(w.mem.Crash(cut)); {
 			case err == nil:
 				opened++
@@ -96,7 +96,7 @@ func TestCrashDuringSalvage(t *testing.T) {
 	})
 	settle()
 	w.fault.Before(nil)
-	if err := w.survives(w.mem.Crash(vfs.LoseAll())); err != nil || refused == 0 || opened == 0 {
+	if err := w.survives(w.mem.Crash(vfstest.LoseAll())); err != nil || refused == 0 || opened == 0 {
 		t.Errorf("in the end: %v; before, %d logs were refused and %d opened, want some of each", err, refused, opened)
 	}
 }
@@ -107,11 +107,11 @@ func TestUnreadableSegmentIsNotRecycled(t *testing.T) {
 	w := crowd(t)
 	settle, name, reading := purgesDamage(w), w.log.catalog.segments[0].name, ""
 	recycled := false
-	w.fault.Before(func(o vfs.Op, file string) {
+	w.fault.Before(func(o vfstest.Op, file string) {
 		reading = file
-		recycled = recycled || o == vfs.OpRename && file == name
+		recycled = recycled || o == vfstest.OpRename && file == name
 	})
-	w.fault.InjectIf(vfs.OpRead, func() bool { return reading == name }, vfs.Fail, syscall.EIO)
+	w.fault.InjectIf(vfstest.OpRead, func() bool { return reading == name }, vfstest.Fail, syscall.EIO)
 	settle()
 	if _, err := w.mem.Stat(name); err == nil || recycled || w.groups[2].now().base.ID.Index != 1 {
 		t.Errorf("the segment: %v, recycled: %v; its group has %v", err, recycled, w.groups[2].now())
@@ -124,7 +124,7 @@ func TestDamageThatNobodyPurges(t *testing.T) {
 	t.Parallel()
 	w, asked := crowd(t), 0
 	w.log.OnDamage(func(codec.GroupID, codec.Index, error) { asked++ })
-	if err := w.mem.Flip(w.log.catalog.segments[0].name, 300, 1); err != nil {
+	if err := vfstest.Flip(w.mem, w.log.catalog.segments[0].name, 300, 1); err != nil {
 		t.Fatal(err)
 	}
 	for range 20 {
@@ -214,8 +214,8 @@ func TestMissingDeadSegment(t *testing.T) {
 	t.Parallel()
 	w := crowd(t)
 	first := w.log.catalog.segments[0]
-	w.fault.Before(func(o vfs.Op, name string) {
-		if name == first.name && (o == vfs.OpRename || o == vfs.OpRemove) {
+	w.fault.Before(func(o vfstest.Op, name string) {
+		if name == first.name && (o == vfstest.OpRename || o == vfstest.OpRemove) {
 			_ = w.mem.Remove(name)
 		}
 	})

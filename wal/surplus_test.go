@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // openRunning opens a log with its goroutines, and its first group.
@@ -34,8 +34,8 @@ func TestSurplusIsDeletedGradually(t *testing.T) {
 		w, removed := newWorldOf(1), atomic.Int64{}
 		w.cfg.SegmentBytes, w.cfg.SpareBytes = 1<<20, 10<<20
 		w.fault.SetFree(10 << 30)
-		w.fault.Before(func(o vfs.Op, name string) {
-			if o == vfs.OpRemove && strings.HasPrefix(filepath.Base(name), sparePrefix) {
+		w.fault.Before(func(o vfstest.Op, name string) {
+			if o == vfstest.OpRemove && strings.HasPrefix(filepath.Base(name), sparePrefix) {
 				removed.Add(1)
 			}
 		})
@@ -91,7 +91,7 @@ func TestSurplusOnAFullDisk(t *testing.T) {
 		if n := fill(1<<30 + 100<<20); n < 50 {
 			t.Errorf("%d files are kept on a disk with room, want nearly 60", n)
 		}
-		w.fault.Inject(vfs.OpRemove, 1, vfs.Fail, syscall.EIO)
+		w.fault.Inject(vfstest.OpRemove, 1, vfstest.Fail, syscall.EIO)
 		w.fault.SetFree(1 << 30)
 		time.Sleep(3 * time.Second)
 		if n := l.Stats().SpareSegments; n < 9 || n > 11 || w.fault.Injected() != 1 {

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/testenv"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // sites returns the callers that requested a sync, innermost first.
@@ -113,20 +113,20 @@ func (d *needed) life(w *world, n int, run func() error) (reached bool) {
 	count, where := 0, ""
 	check := func() {
 		for seed := range uint64(5) {
-			c := vfs.RandomCrash(seed + uint64(count))
+			c := vfstest.RandomCrash(seed + uint64(count))
 			if seed == 0 {
-				c = vfs.LoseAll()
+				c = vfstest.LoseAll()
 			}
 			if !d.noticed[where] && w.survives(w.mem.Crash(c)) != nil {
 				d.noticed[where] = true
 			}
 		}
 	}
-	w.fault.Before(func(o vfs.Op, name string) {
+	w.fault.Before(func(o vfstest.Op, name string) {
 		if where != "" && changes(o) {
 			check()
 		}
-		if o != vfs.OpSync && o != vfs.OpSyncDir {
+		if o != vfstest.OpSync && o != vfstest.OpSyncDir {
 			return
 		}
 		if count++; count == n {
@@ -140,8 +140,8 @@ func (d *needed) life(w *world, n int, run func() error) (reached bool) {
 			}
 		}
 	})
-	for _, op := range []vfs.Op{vfs.OpSync, vfs.OpSyncDir} {
-		w.fault.InjectIf(op, func() bool { return count == n }, vfs.Ignore, nil)
+	for _, op := range []vfstest.Op{vfstest.OpSync, vfstest.OpSyncDir} {
+		w.fault.InjectIf(op, func() bool { return count == n }, vfstest.Ignore, nil)
 	}
 	defer func() {
 		if r := recover(); r == errKilled {
@@ -192,7 +192,7 @@ func (d *needed) afterHalfAWrite(n int, b Backend) bool {
 	for sync := 1; ; sync++ {
 		w := newWorld()
 		w.cfg.Backend = b
-		w.fault.Inject(vfs.OpWrite, n, vfs.Short, syscall.ENOSPC)
+		w.fault.Inject(vfstest.OpWrite, n, vfstest.Short, syscall.ENOSPC)
 		if w.script(4) == nil {
 			return false
 		}

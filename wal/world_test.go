@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // The long form of the tests tries every power failure, fault and flipped bit instead of a sample,
@@ -50,7 +51,7 @@ func stride(sample, full, long int) int {
 // acknowledged. It is deterministic.
 type world struct {
 	mem    *vfs.Mem
-	fault  *vfs.Fault
+	fault  *vfstest.Fault
 	cfg    Config
 	log    *Log
 	groups map[codec.GroupID]*promises
@@ -144,7 +145,7 @@ func newWorldOf(groups int) *world {
 		gone: map[string]bool{},
 		cfg:  Config{Dir: filepath.FromSlash("disk/deep/node"), ClusterID: "world", Node: 3, SegmentBytes: SegmentBytesMin, RecentBytesMax: 1 << 10, Writes: WritesDirect},
 	}
-	w.fault = vfs.NewFault(w.mem)
+	w.fault = vfstest.NewFault(w.mem)
 	for id := range codec.GroupID(groups) {
 		w.groups[id] = &promises{id: id, states: []groupState{{}}, at: map[uint64]int{}}
 	}
@@ -154,7 +155,7 @@ func newWorldOf(groups int) *world {
 // on returns a copy of the world with another disk.
 func (w *world) on(mem *vfs.Mem) *world {
 	c := *w
-	c.mem, c.fault, c.log = mem, vfs.NewFault(mem), nil
+	c.mem, c.fault, c.log = mem, vfstest.NewFault(mem), nil
 	c.groups, c.peers, c.gone = map[codec.GroupID]*promises{}, maps.Clone(w.peers), maps.Clone(w.gone)
 	for id, p := range w.groups {
 		q := *p
@@ -533,7 +534,7 @@ var errKilled = errors.New("killed")
 // until kills a run before the nth file system operation, and reports whether there was one.
 func (w *world) until(n int, life func() error) (killed bool, err error) {
 	count := 0
-	w.fault.Before(func(vfs.Op, string) {
+	w.fault.Before(func(vfstest.Op, string) {
 		if count++; count == n {
 			panic(errKilled)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // nothing is an appender without cost, to measure the writer itself.
@@ -226,7 +227,7 @@ func TestCutFramesStayCutAfterAnError(t *testing.T) {
 	p.append(2, 50)
 	p.append(3, 50)
 	w.pump()
-	w.fault.InjectIf(vfs.OpSync, func() bool { return true }, vfs.Fail, syscall.EIO)
+	w.fault.InjectIf(vfstest.OpSync, func() bool { return true }, vfstest.Fail, syscall.EIO)
 	p.append(1, 50)
 	w.pump()
 	if !errors.Is(p.err, ErrPoisoned) {
@@ -244,7 +245,7 @@ func TestCutFramesStayCutAfterAnError(t *testing.T) {
 	}
 	put(1, 3)
 	put(2, 2)
-	if err := w.survives(w.mem.Crash(vfs.KeepAll())); err != nil {
+	if err := w.survives(w.mem.Crash(vfstest.KeepAll())); err != nil {
 		t.Fatal(err)
 	}
 }

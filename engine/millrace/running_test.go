@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/loopback"
 	"github.com/millrace/millrace/internal/trust"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // running is a cluster whose node n listens for others at port+n, and for this program ten ports
@@ -115,8 +116,8 @@ func (c *running) start(id int) {
 		cfg.ElectionTimeoutMin, cfg.HeartbeatInterval = 5*time.Second, 100*time.Millisecond
 	}
 	if id == c.full {
-		disk := vfs.NewFault(vfs.OS{})
-		disk.InjectIf(vfs.OpCreate, func() bool { return true }, vfs.Fail, syscall.ENOSPC)
+		disk := vfstest.NewFault(vfs.OS{})
+		disk.InjectIf(vfstest.OpCreate, func() bool { return true }, vfstest.Fail, syscall.ENOSPC)
 		cfg.SnapshotFS, cfg.SnapshotDir = disk, filepath.Join(c.dir, "full")
 	}
 	if c.signs != nil {

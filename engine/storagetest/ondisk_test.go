@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // register keeps values by key in one file, together with the log id of the last applied entry. It
@@ -125,7 +126,7 @@ func TestOnDiskRegister(t *testing.T) {
 			mem, seed := vfs.NewMem(), uint64(0)
 			return MachinePlace{
 				Open:  func() (contract.StateMachine, error) { return openRegister(mem) },
-				Crash: func() { seed++; mem = mem.Crash(vfs.RandomCrash(seed)) },
+				Crash: func() { seed++; mem = mem.Crash(vfstest.RandomCrash(seed)) },
 			}
 		},
 		Command: func(i int) []byte { return fmt.Appendf(nil, "key%d value%d", i%7, i) },

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // fileLog and memoryLog turn this module's logs into a engine.Log, as package engine does.
@@ -48,9 +49,9 @@ type diskPlace struct {
 }
 
 func (p *diskPlace) open() (contract.Log, error) {
-	fault := vfs.NewFault(p.mem)
-	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync} {
-		fault.InjectIf(op, p.failing.Load, vfs.Short, syscall.ENOSPC)
+	fault := vfstest.NewFault(p.mem)
+	for _, op := range []vfstest.Op{vfstest.OpWrite, vfstest.OpSync} {
+		fault.InjectIf(op, p.failing.Load, vfstest.Short, syscall.ENOSPC)
 	}
 	l, err := wal.OpenSimulation(logConfig("node"), wal.Simulation{FS: fault, Random: rand.Reader})
 	if err != nil {
@@ -62,7 +63,7 @@ func (p *diskPlace) open() (contract.Log, error) {
 
 func (p *diskPlace) crash() {
 	p.seed++
-	p.mem = p.mem.Crash(vfs.RandomCrash(p.seed))
+	p.mem = p.mem.Crash(vfstest.RandomCrash(p.seed))
 }
 
 func newDiskPlace(t testing.TB) *diskPlace {

@@ -32,7 +32,7 @@ var mayImport = map[string][]string{
 	"netio/...":   {"codec/...", "internal/...", "netio/..."},
 	"pipeline":    {"codec/...", "internal/...", "pipeline"},
 	"wal/...":     {"codec/...", "internal/...", "wal/..."},
-	"wal/vfs/...": {"internal/datadir", "internal/errno"},
+	"wal/vfs/...": {"internal/datadir", "internal/errno", "wal/vfs"},
 
 	// The parts of the engine.
 	"engine/internal/...":          withLowerLayers("engine/consensus", "engine/internal/...", "!engine/internal/simulation/..."),

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Machine runs one node or one host at a time. Its disk outlives them, so to restart a node, close
@@ -85,7 +85,7 @@ func (m *Machine) Close() error {
 // CutPower ends the node or host, and treats the data that it has not synced as the crash says. It
 // needs [Disk.UseMemory]. Unlike after a real power cut, the peers' connections are reset at once.
 // The link works afterwards, even if it was cut before.
-func (m *Machine) CutPower(crash vfs.Crash) {
+func (m *Machine) CutPower(crash vfstest.Crash) {
 	m.site.t.Helper()
 	files := m.Disk.mount()
 	if files.memory == nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 func TestMain(m *testing.M) {
@@ -77,7 +78,7 @@ func TestPowerCutKeepsOnlySyncedWrites(t *testing.T) {
 		m.Disk.Stall()
 		lost := Burst(1, write)
 		<-time.After(time.Second)
-		m.CutPower(vfs.LoseAll())
+		m.CutPower(vfstest.LoseAll())
 		if len(lost.Wait().Failed()) != 1 {
 			t.Error("a write was acknowledged without power")
 		}

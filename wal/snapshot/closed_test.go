@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // closedStore returns a directory with snapshots that end at entries 10, 20 and 30.
@@ -47,7 +48,7 @@ func TestClosedStoreKeepsWhatANodeStartsFrom(t *testing.T) {
 		mem := vfs.NewMem()
 		cfg := closedStore(t, mem, x.stateless)
 		if x.rotten {
-			if err := mem.Flip(filepath.Join(cfg.Dir, files(t, cfg, snapshotSuffix)[2]), 1500, 1); err != nil {
+			if err := vfstest.Flip(mem, filepath.Join(cfg.Dir, files(t, cfg, snapshotSuffix)[2]), 1500, 1); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -68,9 +69,9 @@ func TestSnapshotDeletedWhileTheStoreOpens(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
 	cfg := closedStore(t, mem, false)
-	opening, fault := cfg, vfs.NewFault(mem)
+	opening, fault := cfg, vfstest.NewFault(mem)
 	opening.FS, opening.Keep = fault, 3
-	fault.Before(func(_ vfs.Op, name string) {
+	fault.Before(func(_ vfstest.Op, name string) {
 		if filepath.Ext(name) == snapshotSuffix {
 			DeleteUnreachable(cfg, 20)
 		}
@@ -85,7 +86,7 @@ func TestSnapshotDeletedWhileTheStoreOpens(t *testing.T) {
 func TestDeleteOlderAfterAKill(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	cfg := testConfig(fault)
 	s := open(t, cfg)
 	mustTake(t, s, Meta{Base: baseAt(1, 10)}, stateAt(10))
@@ -93,13 +94,13 @@ func TestDeleteOlderAfterAKill(t *testing.T) {
 	// Continue as the next process would, between the rename and the sync of the directory.
 	next := testConfig(mem)
 	deleted := false
-	fault.Before(func(o vfs.Op, _ string) {
-		if o != vfs.OpSyncDir || len(files(t, next, snapshotSuffix)) < 2 {
+	fault.Before(func(o vfstest.Op, _ string) {
+		if o != vfstest.OpSyncDir || len(files(t, next, snapshotSuffix)) < 2 {
 			return
 		}
 		_, deleted = DeleteOlder(next)
 		for seed := range uint64(32) {
-			after := testConfig(mem.Crash(vfs.Crash{Seed: seed, KeepName: 0.5}))
+			after := testConfig(mem.Crash(vfstest.Crash{Seed: seed, KeepName: 0.5}))
 			if _, found := open(t, after).Newest(); !found {
 				t.Errorf("seed %d: no snapshot is left", seed)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // play is a run of a store in steps that can be repeated after an error, with a record of what was
@@ -137,17 +138,17 @@ func (p *play) whole() error {
 func TestPowerCutAnywhere(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
-	cuts := []vfs.Crash{vfs.LoseAll(), vfs.KeepAll(), {KeepName: 1, KeepBlock: 1, DestroyPage: 0.5, Garbage: 0.5}}
+	cuts := []vfstest.Crash{vfstest.LoseAll(), vfstest.KeepAll(), {KeepName: 1, KeepBlock: 1, DestroyPage: 0.5, Garbage: 0.5}}
 	for seed := range uint64(8) {
-		cuts = append(cuts, vfs.RandomCrash(seed))
+		cuts = append(cuts, vfstest.RandomCrash(seed))
 	}
-	counts := map[vfs.Op]int{}
-	fault.Before(func(op vfs.Op, name string) {
+	counts := map[vfstest.Op]int{}
+	fault.Before(func(op vfstest.Op, name string) {
 		counts[op]++
-		if op == vfs.OpRead || op == vfs.OpOpen || op == vfs.OpReadDir { // these change nothing
+		if op == vfstest.OpRead || op == vfstest.OpOpen || op == vfstest.OpReadDir { // these change nothing
 			return
 		}
 		for _, cut := range cuts {
@@ -161,7 +162,7 @@ func TestPowerCutAnywhere(t *testing.T) {
 			t.Fatalf("step %d: %v", i, err)
 		}
 	}
-	for _, op := range []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpTruncate, vfs.OpSync, vfs.OpSyncDir, vfs.OpMkdir, vfs.OpRemove, vfs.OpRename} {
+	for _, op := range []vfstest.Op{vfstest.OpCreate, vfstest.OpWrite, vfstest.OpTruncate, vfstest.OpSync, vfstest.OpSyncDir, vfstest.OpMkdir, vfstest.OpRemove, vfstest.OpRename} {
 		if counts[op] == 0 {
 			t.Errorf("the run had no %v", op)
 		}
@@ -172,9 +173,9 @@ func TestPowerCutAnywhere(t *testing.T) {
 // harms no other snapshot, and succeeds when repeated.
 func TestErrorAnywhere(t *testing.T) {
 	t.Parallel()
-	for op := range vfs.OpEnd {
-		for _, effect := range []vfs.Effect{vfs.Fail, vfs.Short, vfs.Drop} {
-			if effect == vfs.Short && op != vfs.OpWrite || effect == vfs.Drop && op != vfs.OpSync {
+	for op := range vfstest.OpEnd {
+		for _, effect := range []vfstest.Effect{vfstest.Fail, vfstest.Short, vfstest.Drop} {
+			if effect == vfstest.Short && op != vfstest.OpWrite || effect == vfstest.Drop && op != vfstest.OpSync {
 				continue
 			}
 			for n := 1; errorAt(t, op, n, effect); n++ {
@@ -184,9 +185,9 @@ func TestErrorAnywhere(t *testing.T) {
 }
 
 // errorAt plays a run with one fault and reports whether it occurred.
-func errorAt(t *testing.T, op vfs.Op, n int, effect vfs.Effect) bool {
+func errorAt(t *testing.T, op vfstest.Op, n int, effect vfstest.Effect) bool {
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
 	fault.Inject(op, n, effect, syscall.ENOSPC)
@@ -204,7 +205,7 @@ func errorAt(t *testing.T, op vfs.Op, n int, effect vfs.Effect) bool {
 				t.Fatalf("%s: afterwards %v", where, err)
 			}
 			left, held := files(t, p.cfg, tempSuffix), files(t, p.cfg, snapshotSuffix)
-			if (len(left) != p.store.Leaving() || len(held) != len(p.store.List())) && op != vfs.OpRemove {
+			if (len(left) != p.store.Leaving() || len(held) != len(p.store.List())) && op != vfstest.OpRemove {
 				t.Fatalf("%s: left over %v, and %v of %d snapshots", where, left, held, len(p.store.List()))
 			}
 		}
@@ -212,7 +213,7 @@ func errorAt(t *testing.T, op vfs.Op, n int, effect vfs.Effect) bool {
 			t.Fatalf("%s: tried again: %v", where, err)
 		}
 	}
-	for _, cut := range []vfs.Crash{vfs.LoseAll(), vfs.KeepAll()} {
+	for _, cut := range []vfstest.Crash{vfstest.LoseAll(), vfstest.KeepAll()} {
 		if err := p.check(mem.Crash(cut)); err != nil {
 			t.Fatalf("%v %d with effect %d: %v", op, n, effect, err)
 		}
@@ -228,14 +229,14 @@ func errorAt(t *testing.T, op vfs.Op, n int, effect vfs.Effect) bool {
 func TestDiskFullForLong(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
 	full, written := false, 0
-	fault.InjectIf(vfs.OpWrite, func() bool { // halfway through each file
+	fault.InjectIf(vfstest.OpWrite, func() bool { // halfway through each file
 		written++
 		return full && written > 2
-	}, vfs.Short, syscall.ENOSPC)
+	}, vfstest.Short, syscall.ENOSPC)
 	for _, step := range []func() error{p.open, p.take(10), p.take(20)} {
 		if err := step(); err != nil {
 			t.Fatal(err)
@@ -267,11 +268,11 @@ func TestDiskFullForLong(t *testing.T) {
 func TestDataLostByFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
-	fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
-	fault.Inject(vfs.OpRemove, 1, vfs.Fail, syscall.EIO)
+	fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
+	fault.Inject(vfstest.OpRemove, 1, vfstest.Fail, syscall.EIO)
 	if err := p.open(); err != nil {
 		t.Fatal(err)
 	}
@@ -284,7 +285,7 @@ func TestDataLostByFailedSync(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := next.check(mem.Crash(vfs.LoseAll())); err != nil {
+	if err := next.check(mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -294,7 +295,7 @@ func TestDataLostByFailedSync(t *testing.T) {
 func TestNameLostByFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(10 << 30)
 	p := newPlay(t, fault)
 	if err := p.open(); err != nil {
@@ -303,8 +304,8 @@ func TestNameLostByFailedSync(t *testing.T) {
 	if err := p.store.MakeDir(); err != nil {
 		t.Fatal(err)
 	}
-	fault.Inject(vfs.OpSyncDir, 1, vfs.Fail, syscall.EIO)
-	fault.Inject(vfs.OpRemove, 1, vfs.Fail, syscall.EIO)
+	fault.Inject(vfstest.OpSyncDir, 1, vfstest.Fail, syscall.EIO)
+	fault.Inject(vfstest.OpRemove, 1, vfstest.Fail, syscall.EIO)
 	if err := p.take(10)(); !errors.Is(err, syscall.EIO) || fault.Injected() != 2 || len(p.store.List()) != 0 {
 		t.Fatalf("%v, %d faults, %d snapshots", err, fault.Injected(), len(p.store.List()))
 	}
@@ -313,7 +314,7 @@ func TestNameLostByFailedSync(t *testing.T) {
 		t.Fatalf("%v, %d snapshots", err, len(next.store.List()))
 	}
 	next.acked = 10
-	if err := next.check(mem.Crash(vfs.LoseAll())); err != nil {
+	if err := next.check(mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -323,7 +324,7 @@ func TestNameLostByFailedSync(t *testing.T) {
 func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	p := newPlay(t, fault)
 	if err := p.open(); err != nil {
 		t.Fatal(err)
@@ -331,8 +332,8 @@ func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 	if err := p.store.MakeDir(); err != nil {
 		t.Fatal(err)
 	}
-	fault.Inject(vfs.OpSyncDir, 1, vfs.Fail, syscall.EIO)
-	fault.InjectIf(vfs.OpRemove, func() bool { return true }, vfs.Fail, syscall.EIO)
+	fault.Inject(vfstest.OpSyncDir, 1, vfstest.Fail, syscall.EIO)
+	fault.InjectIf(vfstest.OpRemove, func() bool { return true }, vfstest.Fail, syscall.EIO)
 	if err := p.take(10)(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
@@ -340,7 +341,7 @@ func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.acked = 10
-	if err := p.check(mem.Crash(vfs.LoseAll())); err != nil {
+	if err := p.check(mem.Crash(vfstest.LoseAll())); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -349,10 +350,10 @@ func TestNameInDoubtIsSyncedByClose(t *testing.T) {
 // nothing.
 func TestQuickOpen(t *testing.T) {
 	t.Parallel()
-	fault := vfs.NewFault(vfs.NewMem())
-	var did []vfs.Op
-	fault.Before(func(op vfs.Op, _ string) {
-		if op != vfs.OpRead && op != vfs.OpOpen && op != vfs.OpReadDir {
+	fault := vfstest.NewFault(vfs.NewMem())
+	var did []vfstest.Op
+	fault.Before(func(op vfstest.Op, _ string) {
+		if op != vfstest.OpRead && op != vfstest.OpOpen && op != vfstest.OpReadDir {
 			did = append(did, op)
 		}
 	})
@@ -380,7 +381,7 @@ func TestQuickOpen(t *testing.T) {
 		t.Errorf("after a clean end it began with %v and %d snapshots", did, len(p.store.List()))
 	}
 	settled(false)
-	if want := []vfs.Op{vfs.OpSyncDir, vfs.OpSyncDir}; !slices.Equal(did, want) {
+	if want := []vfstest.Op{vfstest.OpSyncDir, vfstest.OpSyncDir}; !slices.Equal(did, want) {
 		t.Errorf("after a crash it began with %v, want %v", did, want)
 	}
 }

@@ -10,19 +10,20 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // lackingStore returns a store whose file system opens no file while lack is set.
 func lackingStore(t *testing.T, stop <-chan struct{}, refusal error) (s *Store, lack *atomic.Bool) {
 	t.Helper()
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	cfg := testConfig(fault)
 	cfg.Stop = stop
 	s, lack = open(t, cfg), new(atomic.Bool)
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpCreate, vfs.OpReadDir} {
-		fault.InjectIf(op, lack.Load, vfs.Fail, refusal)
+	for _, op := range []vfstest.Op{vfstest.OpOpen, vfstest.OpCreate, vfstest.OpReadDir} {
+		fault.InjectIf(op, lack.Load, vfstest.Fail, refusal)
 	}
-	fault.InjectIf(vfs.OpSyncDir, lack.Load, vfs.Fail, syscall.EMFILE)
+	fault.InjectIf(vfstest.OpSyncDir, lack.Load, vfstest.Fail, syscall.EMFILE)
 	return s, lack
 }
 

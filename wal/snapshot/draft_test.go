@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // drafted returns a receiver that has the first bytes of a snapshot, without its ID.
@@ -116,7 +117,7 @@ func TestDamageAfterReceivingIsFound(t *testing.T) {
 	send(t, r, o, o.info.Size, 700)
 	finish(t, s, r, o)
 	flip := func(at int64) {
-		if err := mem.Flip(s.path(snapshotName(o.info.ID())), at, 4); err != nil {
+		if err := vfstest.Flip(mem, s.path(snapshotName(o.info.ID())), at, 4); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const exportDir = "backup/monday"
@@ -34,7 +35,7 @@ func exported(t testing.TB) (mem *vfs.Mem, s *Store, info Info, state []byte) {
 func TestExport(t *testing.T) {
 	t.Parallel()
 	mem, _, info, state := exported(t)
-	r, err := OpenExport(mem.Crash(vfs.LoseAll()), exportDir)
+	r, err := OpenExport(mem.Crash(vfstest.LoseAll()), exportDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func TestExportRefused(t *testing.T) {
 	if err := s.Export(Info{Base: baseAt(3, 901)}, mem, "backup/tuesday"); !errors.Is(err, ErrNotHeld) {
 		t.Errorf("export of nothing: %v", err)
 	}
-	if err := mem.Flip(s.path(snapshotName(info.ID())), info.Size/2, 1); err != nil {
+	if err := vfstest.Flip(mem, s.path(snapshotName(info.ID())), info.Size/2, 1); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Export(info, mem, "backup/wednesday"); !errors.Is(err, codec.ErrCorrupt) {
@@ -129,8 +130,8 @@ func TestExportCut(t *testing.T) {
 		mem := vfs.NewMem()
 		s := open(t, testConfig(mem))
 		info := mustTake(t, s, Meta{Base: baseAt(3, 900)}, stateOf(2, 5000))
-		fault, done := vfs.NewFault(mem), 0
-		fault.InjectIf(vfs.OpWrite, func() bool { done++; return done == n }, vfs.Short, syscall.ENOSPC)
+		fault, done := vfstest.NewFault(mem), 0
+		fault.InjectIf(vfstest.OpWrite, func() bool { done++; return done == n }, vfstest.Short, syscall.ENOSPC)
 		whole := func(fsys vfs.FS) bool {
 			r, err := OpenExport(fsys, exportDir)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -138,9 +139,9 @@ func TestExportCut(t *testing.T) {
 			}
 			return err == nil && r.Close() == nil
 		}
-		fault.Before(func(vfs.Op, string) {
+		fault.Before(func(vfstest.Op, string) {
 			for seed := range uint64(6) {
-				whole(mem.Crash(vfs.RandomCrash(seed)))
+				whole(mem.Crash(vfstest.RandomCrash(seed)))
 			}
 		})
 		err := s.Export(info, fault, exportDir)
@@ -148,7 +149,7 @@ func TestExportCut(t *testing.T) {
 			t.Fatalf("write %d: %v, whole %v", n, err, whole(mem))
 		}
 		if err == nil {
-			if n < 5 || !whole(mem.Crash(vfs.LoseAll())) {
+			if n < 5 || !whole(mem.Crash(vfstest.LoseAll())) {
 				t.Fatalf("%d writes, or not durable", n)
 			}
 			return
@@ -199,13 +200,13 @@ func TestExportDamaged(t *testing.T) {
 	}
 	write(manifest)
 	for at := int64(0); at < info.Size; at += 61 {
-		if err := mem.Flip(exportDir+"/"+exportName, at, 2); err != nil {
+		if err := vfstest.Flip(mem, exportDir+"/"+exportName, at, 2); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := OpenExport(mem, exportDir); !damage(err) {
 			t.Errorf("damaged at %d: %v", at, err)
 		}
-		if err := mem.Flip(exportDir+"/"+exportName, at, 2); err != nil {
+		if err := vfstest.Flip(mem, exportDir+"/"+exportName, at, 2); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -11,10 +11,11 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // freeing returns a store that frees 1000 bytes at a time and has two deleted snapshots.
-func freeing(t *testing.T, fault *vfs.Fault) *Store {
+func freeing(t *testing.T, fault *vfstest.Fault) *Store {
 	fault.SetFree(10 << 30)
 	cfg := testConfig(fault)
 	cfg.FreeStepBytes = 1000
@@ -33,16 +34,16 @@ func freeing(t *testing.T, fault *vfs.Fault) *Store {
 // removed.
 func TestFree(t *testing.T) {
 	t.Parallel()
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	s := freeing(t, fault)
 	name := files(t, s.cfg, tempSuffix)[0]
 	info, err := fault.Stat(s.path(name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	var did []vfs.Op
-	counts := map[vfs.Op]int{}
-	fault.Before(func(op vfs.Op, _ string) { did, counts[op] = append(did, op), counts[op]+1 })
+	var did []vfstest.Op
+	counts := map[vfstest.Op]int{}
+	fault.Before(func(op vfstest.Op, _ string) { did, counts[op] = append(did, op), counts[op]+1 })
 	size, pieces := info.Size, 0
 	err = s.Free(func(bytes int) error {
 		info, err := fault.Stat(s.path(name))
@@ -55,7 +56,7 @@ func TestFree(t *testing.T) {
 	if _, gone := fault.Stat(s.path(name)); err != nil || size > 1000 || pieces < 3 || !errors.Is(gone, fs.ErrNotExist) {
 		t.Errorf("%v, %d bytes were left after %d pieces, and then the file: %v", err, size, pieces, gone)
 	}
-	if first := slices.Index(did, vfs.OpTruncate); counts[vfs.OpTruncate] != pieces || counts[vfs.OpSync] != pieces || !slices.Contains(did[:first], vfs.OpSyncDir) {
+	if first := slices.Index(did, vfstest.OpTruncate); counts[vfstest.OpTruncate] != pieces || counts[vfstest.OpSync] != pieces || !slices.Contains(did[:first], vfstest.OpSyncDir) {
 		t.Errorf("%d pieces by %v, want a sync each, and the directory's before the first", pieces, did)
 	}
 	if err := s.Close(); err != nil || len(files(t, s.cfg, tempSuffix)) > 0 || s.Leaving() > 0 {
@@ -68,10 +69,10 @@ func TestFree(t *testing.T) {
 
 func TestFreeDoesNotWaitForAHeldFile(t *testing.T) {
 	t.Parallel()
-	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpTruncate} {
-		fault := vfs.NewFault(vfs.NewMem())
+	for _, op := range []vfstest.Op{vfstest.OpOpen, vfstest.OpTruncate} {
+		fault := vfstest.NewFault(vfs.NewMem())
 		s := freeing(t, fault)
-		fault.Inject(op, 1, vfs.Fail, syscall.EBUSY)
+		fault.Inject(op, 1, vfstest.Fail, syscall.EBUSY)
 		err := s.Free(func(int) error { return errors.New("the call was repeated") })
 		if left := files(t, s.cfg, tempSuffix); err != nil || len(left) != 1 {
 			t.Errorf("%v refused: %v; files left: %v", op, err, left)
@@ -83,14 +84,14 @@ func TestFreeDoesNotWaitForAHeldFile(t *testing.T) {
 func TestFreeEnds(t *testing.T) {
 	t.Parallel()
 	enough := errors.New("enough")
-	for name, inject := range map[string]func(*vfs.Fault) (pause error){
-		"pause":             func(*vfs.Fault) error { return enough },
-		"truncate":          func(f *vfs.Fault) error { f.Inject(vfs.OpTruncate, 1, vfs.Fail, enough); return nil },
-		"sync":              func(f *vfs.Fault) error { f.Inject(vfs.OpSync, 1, vfs.Fail, enough); return nil },
-		"open":              func(f *vfs.Fault) error { f.Inject(vfs.OpOpen, 1, vfs.Fail, enough); return nil },
-		"sync of directory": func(f *vfs.Fault) error { f.Inject(vfs.OpSyncDir, 1, vfs.Fail, enough); return nil },
+	for name, inject := range map[string]func(*vfstest.Fault) (pause error){
+		"pause":             func(*vfstest.Fault) error { return enough },
+		"truncate":          func(f *vfstest.Fault) error { f.Inject(vfstest.OpTruncate, 1, vfstest.Fail, enough); return nil },
+		"sync":              func(f *vfstest.Fault) error { f.Inject(vfstest.OpSync, 1, vfstest.Fail, enough); return nil },
+		"open":              func(f *vfstest.Fault) error { f.Inject(vfstest.OpOpen, 1, vfstest.Fail, enough); return nil },
+		"sync of directory": func(f *vfstest.Fault) error { f.Inject(vfstest.OpSyncDir, 1, vfstest.Fail, enough); return nil },
 	} {
-		fault := vfs.NewFault(vfs.NewMem())
+		fault := vfstest.NewFault(vfs.NewMem())
 		s := freeing(t, fault)
 		pause := inject(fault)
 		if err := s.Free(func(int) error { return pause }); !errors.Is(err, enough) || s.Leaving() != 1 || len(files(t, s.cfg, tempSuffix)) != 1 {
@@ -98,9 +99,9 @@ func TestFreeEnds(t *testing.T) {
 		}
 	}
 	// If the file can't be removed, that is tried again later.
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	s := freeing(t, fault)
-	fault.Inject(vfs.OpRemove, 1, vfs.Fail, syscall.EIO)
+	fault.Inject(vfstest.OpRemove, 1, vfstest.Fail, syscall.EIO)
 	if err := s.Free(func(int) error { return nil }); err != nil {
 		t.Errorf("a file that can't be removed: %v", err)
 	}
@@ -116,7 +117,7 @@ func TestFreeEnds(t *testing.T) {
 // other hard links, and when the store is closed.
 func TestRemovedAtOnce(t *testing.T) {
 	t.Parallel()
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	s := freeing(t, fault)
 	fault.SetFree(1 << 30)
 	pieces := 0
@@ -159,11 +160,11 @@ func TestRemovedAtOnce(t *testing.T) {
 // rename and the sync of a new snapshot, during which the store holds names.
 func TestFreeTakesNoErrorFromANewSnapshot(t *testing.T) {
 	t.Parallel()
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	s := freeing(t, fault)
 	locked := false
-	fault.Before(func(op vfs.Op, _ string) {
-		if op != vfs.OpSyncDir {
+	fault.Before(func(op vfstest.Op, _ string) {
+		if op != vfstest.OpSyncDir {
 			return
 		}
 		if locked = !s.names.TryLock(); !locked {

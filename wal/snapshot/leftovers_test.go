@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 func touch(t *testing.T, fsys vfs.FS, dir string, names ...string) {
@@ -33,7 +34,7 @@ func touch(t *testing.T, fsys vfs.FS, dir string, names ...string) {
 func TestRefusedHousekeeping(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	cfg := testConfig(fault)
 	part := func(index codec.Index) string {
 		return partName(codec.SnapshotID{Log: baseAt(1, index).ID, Size: 1000})
@@ -42,13 +43,13 @@ func TestRefusedHousekeeping(t *testing.T) {
 	held := []string{"00000000000000000001" + tempSuffix, part(1), part(2), damaged}
 	touch(t, mem, cfg.Dir, held...)
 	refused := false
-	fault.Before(func(o vfs.Op, name string) {
-		if refused = slices.Contains(held, filepath.Base(name)); refused && o == vfs.OpCreate {
+	fault.Before(func(o vfstest.Op, name string) {
+		if refused = slices.Contains(held, filepath.Base(name)); refused && o == vfstest.OpCreate {
 			t.Errorf("%s is used again", name)
 		}
 	})
-	fault.InjectIf(vfs.OpRemove, func() bool { return refused }, vfs.Fail, syscall.EACCES)
-	fault.InjectIf(vfs.OpRename, func() bool { return refused }, vfs.Fail, syscall.EACCES)
+	fault.InjectIf(vfstest.OpRemove, func() bool { return refused }, vfstest.Fail, syscall.EACCES)
+	fault.InjectIf(vfstest.OpRename, func() bool { return refused }, vfstest.Fail, syscall.EACCES)
 
 	s := open(t, cfg)
 	state := stateOf(1, 3000)
@@ -58,7 +59,7 @@ func TestRefusedHousekeeping(t *testing.T) {
 		held = append(held, snapshotName(newest.ID()))
 	}
 	for seed := range uint64(8) {
-		again := open(t, testConfig(mem.Crash(vfs.RandomCrash(seed))))
+		again := open(t, testConfig(mem.Crash(vfstest.RandomCrash(seed))))
 		if got, _ := again.Newest(); got.ID() != newest.ID() {
 			t.Fatalf("after a power cut the newest snapshot is %v, want %v", got.Base.ID, newest.Base.ID)
 		}
@@ -77,11 +78,11 @@ func TestRefusedHousekeeping(t *testing.T) {
 // A snapshot that arrives again must not be deleted for the sake of its leftover.
 func TestLeftoverComesBack(t *testing.T) {
 	t.Parallel()
-	fault := vfs.NewFault(vfs.NewMem())
+	fault := vfstest.NewFault(vfs.NewMem())
 	s := open(t, testConfig(fault))
 	state := stateOf(1, 100)
 	info := mustTake(t, s, Meta{Base: baseAt(1, 5)}, state)
-	fault.Inject(vfs.OpRemove, 1, vfs.Fail, syscall.EACCES)
+	fault.Inject(vfstest.OpRemove, 1, vfstest.Fail, syscall.EACCES)
 	if _, found := s.DeleteBefore(6); !found {
 		t.Fatal("nothing was deleted")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestPasts checks that pasts survive reopening, are deleted with their snapshots, and are unknown
@@ -67,18 +68,18 @@ func TestPasts(t *testing.T) {
 func TestPastAfterAFailedSync(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	s := open(t, testConfig(fault))
 	info := mustTake(t, s, Meta{Base: baseAt(1, 5), Past: codec.Past{Origin: 1, Digest: 50}}, stateOf(1, 100))
 	past := codec.Past{Origin: 1, Digest: 60}
-	fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+	fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
 	if err := s.SetPast(info, past); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("%v, want EIO", err)
 	}
 	if err := errors.Join(s.SetPast(info, past), mem.SyncDir(filepath.Dir(s.pastName()))); err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := open(t, testConfig(mem.Crash(vfs.LoseAll()))).Newest(); got.Past != past {
+	if got, _ := open(t, testConfig(mem.Crash(vfstest.LoseAll()))).Newest(); got.Past != past {
 		t.Errorf("after a reboot the past is %+v, want %+v", got.Past, past)
 	}
 }

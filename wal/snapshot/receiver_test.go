@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // outgoing is a snapshot to send, with the content of its file.
@@ -163,7 +164,7 @@ func TestResumeDamaged(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := s.path(partName(o.info.ID()))
-		if err := mem.Flip(name, at, 4); err != nil {
+		if err := vfstest.Flip(mem, name, at, 4); err != nil {
 			t.Fatal(err)
 		}
 		r = receive(t, s, o)
@@ -271,7 +272,7 @@ func TestHeldButDamaged(t *testing.T) {
 	r := receive(t, s, o)
 	send(t, r, o, o.info.Size, 300)
 	finish(t, s, r, o)
-	if err := mem.Flip(s.path(snapshotName(o.info.ID())), 2000, 1); err != nil {
+	if err := vfstest.Flip(mem, s.path(snapshotName(o.info.ID())), 2000, 1); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := receive(t, s, o).Finish(); !errors.Is(err, codec.ErrCorrupt) || info.Size != 0 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // A transfer continues after a failed sync, with or without room for a second file. The power is
@@ -16,7 +17,7 @@ func TestResumeAfterAFailedSync(t *testing.T) {
 	t.Parallel()
 	for _, free := range []int64{10 << 30, 1} {
 		mem := vfs.NewMem()
-		fault := vfs.NewFault(struct{ vfs.FS }{mem})
+		fault := vfstest.NewFault(struct{ vfs.FS }{mem})
 		fault.SetFree(free)
 		p := newPlay(t, fault)
 		if err := errors.Join(p.open(), p.receive(4000)()); err != nil {
@@ -26,14 +27,14 @@ func TestResumeAfterAFailedSync(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fault.Inject(vfs.OpSync, 1, vfs.Drop, syscall.EIO)
+		fault.Inject(vfstest.OpSync, 1, vfstest.Drop, syscall.EIO)
 		if err := errors.Join(part.Sync(), part.Close()); !errors.Is(err, syscall.EIO) {
 			t.Fatalf("the sync returns %v", err)
 		}
 		step := uint64(0)
-		cut := func(vfs.Op, string) {
+		cut := func(vfstest.Op, string) {
 			step++
-			for _, crash := range []vfs.Crash{vfs.LoseAll(), {KeepName: 1}, vfs.RandomCrash(step)} {
+			for _, crash := range []vfstest.Crash{vfstest.LoseAll(), {KeepName: 1}, vfstest.RandomCrash(step)} {
 				if err := p.check(mem.Crash(crash)); err != nil {
 					t.Errorf("%d bytes free, step %d: %v", free, step, err)
 				}
@@ -54,7 +55,7 @@ func TestResumeAfterAFailedSync(t *testing.T) {
 func TestResumeNeedsNoSecondCopy(t *testing.T) {
 	t.Parallel()
 	mem := vfs.NewMem()
-	fault := vfs.NewFault(mem)
+	fault := vfstest.NewFault(mem)
 	fault.SetFree(logBytes)
 	p := newPlay(t, fault)
 	p.offer = offer(t, 40, 3*copyBytes)
@@ -62,8 +63,8 @@ func TestResumeNeedsNoSecondCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	var sizes []int64
-	fault.Before(func(op vfs.Op, _ string) {
-		if info, err := mem.Stat(p.store.path(partName(p.offer.info.ID()))); err == nil && op == vfs.OpWrite {
+	fault.Before(func(op vfstest.Op, _ string) {
+		if info, err := mem.Stat(p.store.path(partName(p.offer.info.ID()))); err == nil && op == vfstest.OpWrite {
 			sizes = append(sizes, info.Size)
 		}
 	})

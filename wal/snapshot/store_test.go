@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 func TestConfig(t *testing.T) {
@@ -183,7 +184,7 @@ func TestOpenMovesAside(t *testing.T) {
 	moved := snapshotName(mustTake(t, s, Meta{Base: baseAt(3, 12)}, stateOf(1, 3000)).ID())
 	short := snapshotName(mustTake(t, s, Meta{Base: baseAt(3, 13)}, stateOf(1, 3000)).ID())
 	flip := func(name string, at int64) {
-		if err := mem.Flip(s.path(name), at, 1); err != nil {
+		if err := vfstest.Flip(mem, s.path(name), at, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -223,7 +224,7 @@ func TestDamageBetween(t *testing.T) {
 	s := open(t, testConfig(mem))
 	older := mustTake(t, s, Meta{Base: baseAt(3, 5)}, stateOf(1, 3000))
 	newer := mustTake(t, s, Meta{Base: baseAt(3, 6)}, stateOf(1, 3000))
-	if err := mem.Flip(s.path(snapshotName(newer.ID())), newer.Size/2, 0x10); err != nil {
+	if err := vfstest.Flip(mem, s.path(snapshotName(newer.ID())), newer.Size/2, 0x10); err != nil {
 		t.Fatal(err)
 	}
 	s = open(t, testConfig(mem))
@@ -268,7 +269,7 @@ func TestForeignFiles(t *testing.T) {
 	mem := cfg.FS.(*vfs.Mem)
 	// The header of a later format has another version and other content.
 	for _, at := range []int64{4, 9} {
-		if err := mem.Flip(filepath.Join(cfg.Dir, name), at, 2); err != nil {
+		if err := vfstest.Flip(mem, filepath.Join(cfg.Dir, name), at, 2); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -279,7 +280,7 @@ func TestForeignFiles(t *testing.T) {
 		t.Errorf("files %v, want only %s", got, name)
 	}
 	// If only the version number differs, it is damaged, and the node must start all the same.
-	if err := mem.Flip(filepath.Join(cfg.Dir, name), 9, 2); err != nil {
+	if err := vfstest.Flip(mem, filepath.Join(cfg.Dir, name), 9, 2); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := Open(cfg); err != nil || len(s.List()) != 0 || len(files(t, cfg, brokenSuffix)) != 1 {
@@ -439,11 +440,11 @@ func TestWriterEnds(t *testing.T) {
 func TestUnreadableFileStaysUntilReplaced(t *testing.T) {
 	t.Parallel()
 	for _, next := range []codec.Index{6, 7} { // the same file again, and a newer one
-		fault := vfs.NewFault(vfs.NewMem())
+		fault := vfstest.NewFault(vfs.NewMem())
 		s := open(t, testConfig(fault))
 		mustTake(t, s, Meta{Base: baseAt(3, 5)}, stateOf(1, 3000))
 		unread := mustTake(t, s, Meta{Base: baseAt(3, 6)}, stateOf(1, 3000))
-		fault.Inject(vfs.OpRead, 1, vfs.Fail, syscall.EIO)
+		fault.Inject(vfstest.OpRead, 1, vfstest.Fail, syscall.EIO)
 		reason := s.Verify(unread)
 		if err := s.SetAside(unread, reason); err != nil || !errors.Is(reason, ErrUnreadable) {
 			t.Fatalf("SetAside for %v: %v", reason, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 type spareFiles func() bool
@@ -15,10 +16,10 @@ type spareFiles func() bool
 func (f spareFiles) FreeSpares() bool { return f() }
 
 // tight opens a store on a disk with a settable free space.
-func tight(t *testing.T, spares spareFiles) (*Store, *vfs.Fault, *vfs.Mem) {
+func tight(t *testing.T, spares spareFiles) (*Store, *vfstest.Fault, *vfs.Mem) {
 	t.Helper()
 	mem := vfs.NewMem()
-	disk := vfs.NewFault(mem)
+	disk := vfstest.NewFault(mem)
 	s, err := Open(Config{FS: disk, Dir: "snapshots", Cluster: "c", Group: 1, Spares: spares})
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +54,7 @@ func newest(index codec.Index) Meta {
 func TestSnapshotLeavesRoomForTheLog(t *testing.T) {
 	t.Parallel()
 	spares := 2
-	var disk *vfs.Fault
+	var disk *vfstest.Fault
 	s, disk, mem := tight(t, func() bool {
 		spares--
 		return spares >= 0

@@ -1,10 +1,9 @@
-// Package vfs is the file system interface of the write-ahead log, with three implementations:
+// Package vfs is the file system interface of the write-ahead log, with two implementations:
 //
 //	OS       the real file system; [Owned] adds checks for directories that other users may write to
-//	Mem      files in memory, with simulated power failures
-//	Fault    wraps another one and makes selected operations fail
+//	Mem      files in memory, which know what a power failure would lose
 //
-// All of them treat errors alike: a missing file is [io/fs.ErrNotExist], a lock that is held
+// Package vfstest makes them fail. Both treat errors alike: a missing file is [io/fs.ErrNotExist], a lock that is held
 // [ErrLocked]. Files are read and written at offsets, so several goroutines can share one.
 //
 // # Durability
@@ -27,7 +26,7 @@
 // alone. Since a process can't know how the previous one ended, it copies each file that it
 // continues to a new one. If there is no room for that, the log writes the doubtful pages again
 // with [Direct]. Only where direct I/O is missing too does it have to trust a write through the
-// cache. The effect [Drop] makes Mem behave like such a kernel.
+// cache. The effect vfstest.Drop makes Mem behave like such a kernel.
 //
 // A directory can't be copied like that. A new process syncs it and trusts the result, which is
 // right for file systems that accept no more changes once their journal has failed.

@@ -23,28 +23,28 @@ const BlockBytes = 512
 // same time.
 type Mem struct {
 	mu       sync.Mutex
-	root     *memNode
+	root     *MemNode
 	locks    map[string]bool
 	volatile bool // nothing is durable, and only the current state is kept
 }
 
-// memNode is a file or directory. For a file, data is the current content, disk the durable one,
-// and dirty the blocks that differ. For a directory, names and diskName are the current and durable
-// entries.
-type memNode struct {
-	dir   bool
-	data  []byte
-	disk  []byte
-	dirty map[int64]struct{}
-	// failed has the blocks of a failed sync, which never reach the disk while they are cached.
-	failed   map[int64]struct{}
-	names    map[string]*memNode
-	diskName map[string]*memNode
+// MemNode is a file or directory of a [Mem]. For a file, Data is the current content, Disk the durable
+// one, and Dirty the blocks that differ. For a directory, Names and DiskNames are the current and
+// durable entries. Package vfstest works on these fields.
+type MemNode struct {
+	Dir   bool
+	Data  []byte
+	Disk  []byte
+	Dirty map[int64]struct{}
+	// Failed has the blocks of a failed sync, which never reach the disk while they are cached.
+	Failed    map[int64]struct{}
+	Names     map[string]*MemNode
+	DiskNames map[string]*MemNode
 }
 
 // NewMem returns an empty file system.
 func NewMem() *Mem {
-	return &Mem{root: newMemDir(), locks: map[string]bool{}}
+	return &Mem{root: NewMemDir(), locks: map[string]bool{}}
 }
 
 // NewVolatile returns an empty file system that loses everything in a [Mem.Crash]. It needs half
@@ -55,8 +55,9 @@ func NewVolatile() *Mem {
 	return m
 }
 
-func newMemDir() *memNode {
-	return &memNode{dir: true, names: map[string]*memNode{}, diskName: map[string]*memNode{}}
+// NewMemDir returns an empty directory.
+func NewMemDir() *MemNode {
+	return &MemNode{Dir: true, Names: map[string]*MemNode{}, DiskNames: map[string]*MemNode{}}
 }
 
 func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
@@ -70,10 +71,10 @@ func split(name string) []string {
 	return strings.Split(name, "/")
 }
 
-func (m *Mem) node(name string) *memNode {
+func (m *Mem) node(name string) *MemNode {
 	n := m.root
 	for _, element := range split(name) {
-		if n = n.names[element]; n == nil {
+		if n = n.Names[element]; n == nil {
 			return nil
 		}
 	}
@@ -81,13 +82,13 @@ func (m *Mem) node(name string) *memNode {
 }
 
 // parent returns the parent directory of a path, and the last element of the path.
-func (m *Mem) parent(op, name string) (*memNode, string, error) {
+func (m *Mem) parent(op, name string) (*MemNode, string, error) {
 	elements := split(name)
 	if len(elements) == 0 {
 		return nil, "", pathError(op, name, fs.ErrInvalid)
 	}
 	dir := m.node(filepath.Dir(filepath.Clean(name)))
-	if dir == nil || !dir.dir {
+	if dir == nil || !dir.Dir {
 		return nil, "", pathError(op, name, fs.ErrNotExist)
 	}
 	return dir, elements[len(elements)-1], nil
@@ -101,16 +102,16 @@ func (m *Mem) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := dir.names[base]
+	n := dir.Names[base]
 	switch {
 	case n == nil && flag&os.O_CREATE == 0:
 		return nil, pathError("open", name, fs.ErrNotExist)
 	case n == nil:
-		n = &memNode{dirty: map[int64]struct{}{}}
-		dir.names[base] = n
+		n = &MemNode{Dirty: map[int64]struct{}{}}
+		dir.Names[base] = n
 	case flag&os.O_CREATE != 0 && flag&os.O_EXCL != 0:
 		return nil, pathError("open", name, fs.ErrExist)
-	case n.dir:
+	case n.Dir:
 		return nil, pathError("open", name, fs.ErrInvalid)
 	}
 	if flag&os.O_TRUNC != 0 {
@@ -131,22 +132,22 @@ func (m *Mem) Reread(name string) error {
 		return pathError("reread", name, fs.ErrNotExist)
 	}
 	m.sync(n)
-	m.evict(n, 0, len(n.data))
+	m.evict(n, 0, len(n.Data))
 	return nil
 }
 
 // evict drops the blocks of a failed sync that begin in a range from the cache.
-func (m *Mem) evict(n *memNode, offset int64, bytes int) {
-	for b := range n.failed {
+func (m *Mem) evict(n *MemNode, offset int64, bytes int) {
+	for b := range n.Failed {
 		from := b * BlockBytes
 		if from < offset || from >= offset+int64(bytes) {
 			continue
 		}
-		delete(n.failed, b)
+		delete(n.Failed, b)
 		if !m.volatile {
-			block := n.data[from:min(from+BlockBytes, int64(len(n.data)))]
+			block := n.Data[from:min(from+BlockBytes, int64(len(n.Data)))]
 			clear(block)
-			copy(block, n.disk[min(from, int64(len(n.disk))):])
+			copy(block, n.Disk[min(from, int64(len(n.Disk))):])
 		}
 	}
 }
@@ -156,10 +157,10 @@ func (m *Mem) ReadDir(name string) ([]string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.node(name)
-	if n == nil || !n.dir {
+	if n == nil || !n.Dir {
 		return nil, pathError("readdir", name, fs.ErrNotExist)
 	}
-	return slices.Sorted(maps.Keys(n.names)), nil
+	return slices.Sorted(maps.Keys(n.Names)), nil
 }
 
 // Stat implements [FS].
@@ -170,10 +171,10 @@ func (m *Mem) Stat(name string) (Info, error) {
 	if n == nil {
 		return Info{}, pathError("stat", name, fs.ErrNotExist)
 	}
-	if n.dir {
+	if n.Dir {
 		return Info{Dir: true}, nil
 	}
-	return Info{Size: int64(len(n.data)), Links: 1}, nil
+	return Info{Size: int64(len(n.Data)), Links: 1}, nil
 }
 
 // Mkdir implements [FS].
@@ -184,10 +185,10 @@ func (m *Mem) Mkdir(name string, _ fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	if dir.names[base] != nil {
+	if dir.Names[base] != nil {
 		return pathError("mkdir", name, fs.ErrExist)
 	}
-	dir.names[base] = newMemDir()
+	dir.Names[base] = NewMemDir()
 	return nil
 }
 
@@ -199,12 +200,12 @@ func (m *Mem) Remove(name string) error {
 	if err != nil {
 		return err
 	}
-	if n := dir.names[base]; n == nil {
+	if n := dir.Names[base]; n == nil {
 		return pathError("remove", name, fs.ErrNotExist)
-	} else if n.dir && len(n.names) > 0 {
+	} else if n.Dir && len(n.Names) > 0 {
 		return pathError("remove", name, fs.ErrInvalid)
 	}
-	delete(dir.names, base)
+	delete(dir.Names, base)
 	return nil
 }
 
@@ -220,15 +221,15 @@ func (m *Mem) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	n := dir.names[base]
+	n := dir.Names[base]
 	if n == nil {
 		return pathError("rename", from, fs.ErrNotExist)
 	}
-	if dir != toDir && n.dir {
+	if dir != toDir && n.Dir {
 		return pathError("rename", to, fs.ErrInvalid)
 	}
-	delete(dir.names, base)
-	toDir.names[toBase] = n
+	delete(dir.Names, base)
+	toDir.Names[toBase] = n
 	return nil
 }
 
@@ -237,11 +238,11 @@ func (m *Mem) SyncDir(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.node(name)
-	if n == nil || !n.dir {
+	if n == nil || !n.Dir {
 		return pathError("syncdir", name, fs.ErrNotExist)
 	}
 	if !m.volatile {
-		n.diskName = maps.Clone(n.names)
+		n.DiskNames = maps.Clone(n.Names)
 	}
 	return nil
 }
@@ -263,6 +264,26 @@ func (m *Mem) Lock(name string, perm fs.FileMode) (io.Closer, error) {
 	}
 	m.locks[key] = true
 	return &memLock{mem: m, key: key}, nil
+}
+
+// PowerCut decides which files survive in which form. It returns a copy, and changes nothing.
+type PowerCut interface{ Survivor(root *MemNode) *MemNode }
+
+// Crash returns a copy of the file system as a power failure could leave it now.
+func (m *Mem) Crash(c PowerCut) *Mem {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.volatile {
+		return NewVolatile()
+	}
+	return &Mem{root: c.Survivor(m.root), locks: map[string]bool{}}
+}
+
+// Edit calls edit with a file or directory, or with nil if there is none. No other call runs meanwhile.
+func (m *Mem) Edit(name string, edit func(*MemNode)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	edit(m.node(name))
 }
 
 // Kill releases all locks, as the kernel does when a process ends. No data is lost.
@@ -288,7 +309,7 @@ func (l *memLock) Close() error {
 // memFile is an open file. mu of the file system guards it.
 type memFile struct {
 	mem      *Mem
-	node     *memNode
+	node     *MemNode
 	name     string
 	writable bool
 	direct   bool // only aligned reads and writes are accepted
@@ -305,13 +326,13 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if off < 0 || (f.direct && !aligned(p, off)) {
 		return 0, pathError("read", f.name, fs.ErrInvalid)
 	}
-	if off >= int64(len(f.node.data)) {
+	if off >= int64(len(f.node.Data)) {
 		return 0, io.EOF
 	}
 	if f.direct {
 		f.mem.evict(f.node, off, len(p))
 	}
-	n := copy(p, f.node.data[off:])
+	n := copy(p, f.node.Data[off:])
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -325,7 +346,7 @@ func (f *memFile) Prefetch(int64, int) error { return nil }
 func (f *memFile) Evict() error {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
-	f.mem.evict(f.node, 0, len(f.node.data))
+	f.mem.evict(f.node, 0, len(f.node.Data))
 	return nil
 }
 
@@ -343,10 +364,10 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		f.mem.evict(f.node, off, len(p))
 	}
 	n, end := f.node, off+int64(len(p))
-	if end > int64(len(n.data)) {
-		n.data = append(n.data, make([]byte, end-int64(len(n.data)))...)
+	if end > int64(len(n.Data)) {
+		n.Data = append(n.Data, make([]byte, end-int64(len(n.Data)))...)
 	}
-	copy(n.data[off:], p)
+	copy(n.Data[off:], p)
 	n.touch(off, end)
 	return len(p), nil
 }
@@ -364,22 +385,22 @@ func (f *memFile) checkWrite(op string, off int64) error {
 }
 
 // touch marks the blocks between two offsets as changed since the last sync.
-func (n *memNode) touch(from, to int64) {
+func (n *MemNode) touch(from, to int64) {
 	for b := from / BlockBytes; b*BlockBytes < to; b++ {
-		n.dirty[b] = struct{}{}
+		n.Dirty[b] = struct{}{}
 	}
 }
 
-func (n *memNode) truncate(size int64) {
-	old := int64(len(n.data))
+func (n *MemNode) truncate(size int64) {
+	old := int64(len(n.Data))
 	if size > old {
-		n.data = append(n.data, make([]byte, size-old)...)
+		n.Data = append(n.Data, make([]byte, size-old)...)
 	} else {
-		clear(n.data[size:])
-		n.data = n.data[:size]
+		clear(n.Data[size:])
+		n.Data = n.Data[:size]
 	}
 	n.touch(min(old, size), max(old, size))
-	maps.DeleteFunc(n.failed, func(b int64, _ struct{}) bool { return b*BlockBytes >= size })
+	maps.DeleteFunc(n.Failed, func(b int64, _ struct{}) bool { return b*BlockBytes >= size })
 }
 
 // Truncate implements [File].
@@ -404,22 +425,22 @@ func (f *memFile) Sync() error {
 	return nil
 }
 
-func (m *Mem) sync(n *memNode) {
+func (m *Mem) sync(n *MemNode) {
 	if !m.volatile {
-		n.disk = resize(n.disk, len(n.data))
-		for b := range n.dirty {
+		n.Disk = resize(n.Disk, len(n.Data))
+		for b := range n.Dirty {
 			n.store(b)
 		}
 	}
-	clear(n.dirty)
+	clear(n.Dirty)
 }
 
 // store copies a block to the disk, as far as it lies within the durable size.
-func (n *memNode) store(block int64) {
+func (n *MemNode) store(block int64) {
 	from := block * BlockBytes
-	to := min(from+BlockBytes, int64(len(n.data)), int64(len(n.disk)))
-	if _, failed := n.failed[block]; !failed && from < to {
-		copy(n.disk[from:to], n.data[from:to])
+	to := min(from+BlockBytes, int64(len(n.Data)), int64(len(n.Disk)))
+	if _, failed := n.Failed[block]; !failed && from < to {
+		copy(n.Disk[from:to], n.Data[from:to])
 	}
 }
 
@@ -434,27 +455,18 @@ func (f *memFile) SyncRange(offset, bytes int64) error {
 	n := f.node
 	for b := offset / BlockBytes; b*BlockBytes < offset+bytes; b++ {
 		n.store(b)
-		if (b+1)*BlockBytes <= int64(len(n.disk)) { // otherwise the block still waits for the size
-			delete(n.dirty, b)
+		if (b+1)*BlockBytes <= int64(len(n.Disk)) { // otherwise the block still waits for the size
+			delete(n.Dirty, b)
 		}
 	}
 	return nil
 }
 
-// dropUnsynced simulates a failed sync; see [Drop].
-func (f *memFile) dropUnsynced() {
+// Edit is like [Mem.Edit], for an open file.
+func (f *memFile) Edit(edit func(*MemNode)) {
 	f.mem.mu.Lock()
 	defer f.mem.mu.Unlock()
-	n := f.node
-	if n.failed == nil {
-		n.failed = map[int64]struct{}{}
-	}
-	for b := range n.dirty {
-		if b*BlockBytes < int64(len(n.data)) { // truncated blocks have no page that could fail
-			n.failed[b] = struct{}{}
-			delete(n.dirty, b)
-		}
-	}
+	edit(f.node)
 }
 
 // Size implements [File].
@@ -464,7 +476,7 @@ func (f *memFile) Size() (int64, error) {
 	if f.closed {
 		return 0, pathError("size", f.name, fs.ErrClosed)
 	}
-	return int64(len(f.node.data)), nil
+	return int64(len(f.node.Data)), nil
 }
 
 // Close implements [File].

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 var alone = codec.NewMembership(codec.SeveralLeadersPerTerm, codec.Node{ID: 1})
@@ -87,12 +88,12 @@ func imported(t *testing.T, disk vfs.FS, snapshotDir string) map[codec.GroupID]s
 // leave.
 func powerCuts(t *testing.T, disk *vfs.Mem, work func(vfs.FS) error) (cuts []*vfs.Mem) {
 	t.Helper()
-	watched, seen := vfs.NewFault(disk), make(chan struct{}, 1)
-	watched.Before(func(op vfs.Op, _ string) {
+	watched, seen := vfstest.NewFault(disk), make(chan struct{}, 1)
+	watched.Before(func(op vfstest.Op, _ string) {
 		seen <- struct{}{} // the log writes from a goroutine of its own
 		defer func() { <-seen }()
-		if op != vfs.OpOpen && op != vfs.OpRead && op != vfs.OpReadDir {
-			cuts = append(cuts, disk.Crash(vfs.LoseAll()), disk.Crash(vfs.KeepAll()), disk.Crash(vfs.RandomCrash(uint64(len(cuts)))))
+		if op != vfstest.OpOpen && op != vfstest.OpRead && op != vfstest.OpReadDir {
+			cuts = append(cuts, disk.Crash(vfstest.LoseAll()), disk.Crash(vfstest.KeepAll()), disk.Crash(vfstest.RandomCrash(uint64(len(cuts)))))
 		}
 	})
 	must(t, work(watched))
@@ -115,12 +116,12 @@ func TestImportInterruptedAtEachStep(t *testing.T) {
 				}
 				rest := func(disk vfs.FS) error { return importOn(disk, snapshotDir, exports[earlier:]...) }
 				cuts := powerCuts(t, disk, rest)
-				if got := imported(t, disk.Crash(vfs.LoseAll()), snapshotDir); !maps.Equal(got, want) {
+				if got := imported(t, disk.Crash(vfstest.LoseAll()), snapshotDir); !maps.Equal(got, want) {
 					t.Fatalf("after the call, the disk has %v, want %v", got, want)
 				}
 				for i := len(cuts) - 1; earlier == 0; i-- {
 					if imported(t, cuts[i], snapshotDir) == nil { // the most complete of the unfinished nodes
-						cuts = append(cuts, powerCuts(t, cuts[i].Crash(vfs.KeepAll()), rest)...)
+						cuts = append(cuts, powerCuts(t, cuts[i].Crash(vfstest.KeepAll()), rest)...)
 						break
 					}
 				}

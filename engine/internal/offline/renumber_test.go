@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // textMachine is a state machine that can only be restored and captured.
@@ -53,7 +54,7 @@ func TestRenumberInterruptedAtEachStep(t *testing.T) {
 			for i := 0; i < len(cuts); i += testenv.Pick(13, 1) {
 				cut := cuts[i]
 				must(t, renumber(cut))
-				if got := imported(t, cut.Crash(vfs.LoseAll()), snapshotDir); len(got) != 1 || got[1] != "200 two" {
+				if got := imported(t, cut.Crash(vfstest.LoseAll()), snapshotDir); len(got) != 1 || got[1] != "200 two" {
 					t.Fatalf("from %s into %s, power cut %d: the repeated call leaves %v", name, snapshotDir, i, got)
 				}
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/testenv"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const oldNode, newNode codec.NodeID = 1, 2
@@ -201,9 +202,9 @@ func (s *scene) checkRepaired(t *testing.T, at string, disk *vfs.Mem, keepsData 
 // eachStep starts the node, and calls step before each change of the disk, and at the end.
 func (s *scene) eachStep(t *testing.T, disk *vfs.Mem, step func(at string)) {
 	t.Helper()
-	watched, steps := vfs.NewFault(disk), 0
-	watched.Before(func(op vfs.Op, name string) {
-		if op != vfs.OpOpen && op != vfs.OpRead && op != vfs.OpReadDir {
+	watched, steps := vfstest.NewFault(disk), 0
+	watched.Before(func(op vfstest.Op, name string) {
+		if op != vfstest.OpOpen && op != vfstest.OpRead && op != vfstest.OpReadDir {
 			steps++
 			step(fmt.Sprintf("before step %d, %v %s", steps, op, name))
 		}
@@ -227,8 +228,8 @@ func TestPowerCutAtEachStep(t *testing.T) {
 		seed := uint64(0)
 		s.eachStep(t, s.disk, func(at string) {
 			seed += 3
-			crashes := []vfs.Crash{
-				vfs.LoseAll(), vfs.KeepAll(), vfs.RandomCrash(seed),
+			crashes := []vfstest.Crash{
+				vfstest.LoseAll(), vfstest.KeepAll(), vfstest.RandomCrash(seed),
 				{Seed: seed + 1, KeepBlock: 1, KeepName: 0.5}, {Seed: seed + 2, KeepBlock: 0.5, KeepName: 0.5},
 			}
 			for i, crash := range testenv.Sample(crashes[:3], crashes) {
@@ -252,15 +253,15 @@ func TestErrorAtEachStep(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
 		for _, killed := range []bool{false, true} {
 			for nth := 1; ; nth++ {
-				disk, steps := s.disk.Crash(vfs.KeepAll()), 0
-				failing := vfs.NewFault(disk)
-				for _, op := range []vfs.Op{
-					vfs.OpCreate, vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpMkdir, vfs.OpRemove, vfs.OpRename,
+				disk, steps := s.disk.Crash(vfstest.KeepAll()), 0
+				failing := vfstest.NewFault(disk)
+				for _, op := range []vfstest.Op{
+					vfstest.OpCreate, vfstest.OpWrite, vfstest.OpSync, vfstest.OpSyncDir, vfstest.OpMkdir, vfstest.OpRemove, vfstest.OpRename,
 				} {
 					failing.InjectIf(op, func() bool {
 						steps++
 						return steps == nth || killed && steps > nth
-					}, vfs.Fail, syscall.EIO)
+					}, vfstest.Fail, syscall.EIO)
 				}
 				_ = s.start(failing) // some steps may fail without harm
 				if failing.Injected() == 0 {
@@ -273,7 +274,7 @@ func TestErrorAtEachStep(t *testing.T) {
 					t.Fatalf("%s: %v", at, err)
 				}
 				// After an error of its probe, a repair may choose another folder.
-				s.checkRepaired(t, at, disk.Crash(vfs.LoseAll()), killed)
+				s.checkRepaired(t, at, disk.Crash(vfstest.LoseAll()), killed)
 			}
 		}
 	})
@@ -284,15 +285,15 @@ func TestErrorAtEachStep(t *testing.T) {
 func TestHeldFilesDontStopARepair(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
 		put(t, s.disk, "/data", "wal/spare-1.TEMP", recordName(oldTime))
-		failing, held := vfs.NewFault(s.disk), false
-		failing.Before(func(_ vfs.Op, name string) {
+		failing, held := vfstest.NewFault(s.disk), false
+		failing.Before(func(_ vfstest.Op, name string) {
 			base := filepath.Base(name)
 			held = strings.Contains(name, oldFolder) || base == "spare-1.TEMP" || base == recordName(oldTime)
 		})
-		failing.InjectIf(vfs.OpRemove, func() bool { return held }, vfs.Fail, syscall.EBUSY)
-		failing.InjectIf(vfs.OpRename, func() bool { return held }, vfs.Fail, syscall.EBUSY)
+		failing.InjectIf(vfstest.OpRemove, func() bool { return held }, vfstest.Fail, syscall.EBUSY)
+		failing.InjectIf(vfstest.OpRename, func() bool { return held }, vfstest.Fail, syscall.EBUSY)
 		check(t, s.start(failing))
-		s.checkRepaired(t, "at the end", s.disk.Crash(vfs.LoseAll()), true)
+		s.checkRepaired(t, "at the end", s.disk.Crash(vfstest.LoseAll()), true)
 	})
 }
 
@@ -334,10 +335,10 @@ func TestVolumeIsMissingAfterACrash(t *testing.T) {
 // ended.
 func TestFinishOnAFullDisk(t *testing.T) {
 	eachLayout(t, func(t *testing.T, s *scene) {
-		full := vfs.NewFault(s.disk)
+		full := vfstest.NewFault(s.disk)
 		n := s.node(full)
 		check(t, n.Begin(now, Reason{}))
-		full.InjectIf(vfs.OpWrite, func() bool { return true }, vfs.Fail, syscall.ENOSPC)
+		full.InjectIf(vfstest.OpWrite, func() bool { return true }, vfstest.Fail, syscall.ENOSPC)
 		m, err := n.readMarker()
 		check(t, err)
 		check(t, n.moveFiles(m))
@@ -416,7 +417,7 @@ func TestGroupList(t *testing.T) {
 	put(t, disk, "/data", "GROUP-of-users")
 	expect := func(when string, allowed bool, groups ...codec.GroupID) {
 		t.Helper()
-		d, err := Node{FS: disk.Crash(vfs.LoseAll()), Dir: "/data"}.Read()
+		d, err := Node{FS: disk.Crash(vfstest.LoseAll()), Dir: "/data"}.Read()
 		check(t, err)
 		err = errors.Join(d.CheckManual(), d.CheckListed())
 		if (err == nil) != allowed || !slices.Equal(d.Groups(), groups) {
@@ -424,7 +425,7 @@ func TestGroupList(t *testing.T) {
 		}
 	}
 	var failure error
-	full := vfs.NewFault(disk)
+	full := vfstest.NewFault(disk)
 	list := OpenGroupList(full, "/data", []codec.GroupID{1, 2}, func(err error) { failure = err })
 	list.Opening(1, false)
 	list.Wait()
@@ -441,7 +442,7 @@ func TestGroupList(t *testing.T) {
 	expect("the log was opened without the list", false, 1, 2)
 	list = OpenGroupList(full, "/data", []codec.GroupID{2}, func(err error) { failure = err })
 	expect("group 1 has left the log", true, 2)
-	full.Inject(vfs.OpCreate, 1, vfs.Fail, syscall.ENOSPC)
+	full.Inject(vfstest.OpCreate, 1, vfstest.Fail, syscall.ENOSPC)
 	list.Opening(4, false)
 	list.Wait()
 	list.Opening(5, false)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const (
@@ -95,9 +96,9 @@ func TestDeleteIsInterrupted(t *testing.T) {
 	want := slices.Sorted(slices.Values(append(kept, recordName(oldTime))))
 
 	var images []*vfs.Mem
-	watched := vfs.NewFault(disk)
-	watched.Before(func(vfs.Op, string) {
-		images = append(images, disk.Crash(vfs.LoseAll()), disk.Crash(vfs.KeepAll()))
+	watched := vfstest.NewFault(disk)
+	watched.Before(func(vfstest.Op, string) {
+		images = append(images, disk.Crash(vfstest.LoseAll()), disk.Crash(vfstest.KeepAll()))
 	})
 	deleteAll(t, watched, "/data")
 	for i, image := range append(images, disk) {
@@ -121,11 +122,11 @@ func TestDeleteIsInterrupted(t *testing.T) {
 func TestDeleteOnAFullDisk(t *testing.T) {
 	disk := vfs.NewMem()
 	put(t, disk, "/data/"+oldFolder, "IDENTITY", "wal/"+aSegment)
-	full := vfs.NewFault(disk)
-	full.InjectIf(vfs.OpCreate, func() bool {
+	full := vfstest.NewFault(disk)
+	full.InjectIf(vfstest.OpCreate, func() bool {
 		_, err := disk.Stat("/data/" + oldFolder + "/wal/" + aSegment)
 		return err == nil
-	}, vfs.Fail, syscall.ENOSPC)
+	}, vfstest.Fail, syscall.ENOSPC)
 	deleteAll(t, full, "/data")
 	names, err := disk.ReadDir("/data")
 	if err != nil || !slices.Equal(names, []string{recordName(oldTime)}) {

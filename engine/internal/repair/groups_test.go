@@ -8,18 +8,19 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // slowList returns a list of group 1 whose syncs wait until release is closed.
-func slowList(t *testing.T) (list *GroupList, disk *vfs.Mem, fault *vfs.Fault, release chan struct{}) {
+func slowList(t *testing.T) (list *GroupList, disk *vfs.Mem, fault *vfstest.Fault, release chan struct{}) {
 	disk, release = vfs.NewMem(), make(chan struct{})
 	check(t, openLog(disk, oldNode))
-	fault = vfs.NewFault(disk)
+	fault = vfstest.NewFault(disk)
 	list = OpenGroupList(fault, "/data", []codec.GroupID{1}, func(err error) { t.Error(err) })
 	list.Opening(1, false)
 	list.Wait()
-	fault.Before(func(op vfs.Op, _ string) {
-		if op == vfs.OpSyncDir {
+	fault.Before(func(op vfstest.Op, _ string) {
+		if op == vfstest.OpSyncDir {
 			<-release
 		}
 	})
@@ -31,12 +32,12 @@ func TestGroupsAreListedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const groups = 50
 		list, disk, fault, release := slowList(t)
-		before := fault.Count(vfs.OpSyncDir)
+		before := fault.Count(vfstest.OpSyncDir)
 		var started atomic.Int64
 		for group := codec.GroupID(1); group <= groups; group++ {
 			list.Opening(group, group%2 == 0)
 			list.WhenListed(group, func() {
-				d, err := Node{FS: disk.Crash(vfs.LoseAll()), Dir: "/data"}.Read()
+				d, err := Node{FS: disk.Crash(vfstest.LoseAll()), Dir: "/data"}.Read()
 				if err != nil || !slices.Contains(d.Groups(), group) {
 					t.Errorf("group %d starts, but a power cut leaves %v, %v", group, d.Groups(), err)
 				}
@@ -49,7 +50,7 @@ func TestGroupsAreListedTogether(t *testing.T) {
 		}
 		close(release)
 		list.Wait()
-		if n, syncs := started.Load(), fault.Count(vfs.OpSyncDir)-before; n != groups || syncs != 2 {
+		if n, syncs := started.Load(), fault.Count(vfstest.OpSyncDir)-before; n != groups || syncs != 2 {
 			t.Errorf("%d groups started after %d syncs, want %d after 2", n, syncs, groups)
 		}
 	})
@@ -64,7 +65,7 @@ func TestStateOnDiskWaitsForTheList(t *testing.T) {
 			close(release)
 		}()
 		list.Opening(1, true)
-		d, err := Node{FS: disk.Crash(vfs.LoseAll()), Dir: "/data"}.Read()
+		d, err := Node{FS: disk.Crash(vfstest.LoseAll()), Dir: "/data"}.Read()
 		check(t, err)
 		if d.CheckManual() == nil {
 			t.Error("a power cut now would allow a repair")

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const (
@@ -467,17 +468,17 @@ func (r rotten) ReadAt(p []byte, at int64) (int, error) {
 
 // TestFullDiskIsRefused: the receiver keeps nothing, and a later attempt succeeds.
 func TestFullDiskIsRefused(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync} { // a sync fails only when all bytes have arrived
+	for _, op := range []vfstest.Op{vfstest.OpWrite, vfstest.OpSync} { // a sync fails only when all bytes have arrived
 		t.Run(op.String(), func(t *testing.T) { fullDiskIsRefused(t, op) })
 	}
 }
 
-func fullDiskIsRefused(t *testing.T, fails vfs.Op) {
+func fullDiskIsRefused(t *testing.T, fails vfstest.Op) {
 	synctest.Test(t, func(t *testing.T) {
 		from, l := openSide(t, vfs.NewMem()), newLink(t)
 		info, state := from.take(t, atStep, 100<<10, 1)
 		mem := vfs.NewMem()
-		disk := vfs.NewFault(mem)
+		disk := vfstest.NewFault(mem)
 		store, err := snapshot.Open(snapshot.Config{FS: disk, Dir: "/snapshot", Cluster: "test", Group: 1, ChunkBytes: 2 << 10})
 		if err != nil {
 			t.Fatal(err)
@@ -486,7 +487,7 @@ func fullDiskIsRefused(t *testing.T, fails vfs.Op) {
 		r := l.receive(to, 1<<20)
 		var full atomic.Bool
 		full.Store(true)
-		disk.InjectIf(fails, full.Load, vfs.Fail, syscall.ENOSPC)
+		disk.InjectIf(fails, full.Load, vfstest.Fail, syscall.ENOSPC)
 		s := l.send(from, info, nil)
 		if err := <-l.ended; !errors.Is(err, ErrRefused) || errors.Is(err, ErrDamaged) {
 			t.Fatalf("ended with %v, want %v", err, ErrRefused)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Paths on a node's disk, as package wal names them.
@@ -25,7 +26,7 @@ const (
 type disk struct {
 	s     *run
 	mem   *vfs.Mem
-	fault *vfs.Fault
+	fault *vfstest.Fault
 	busy  bool  // the log is writing
 	until int64 // hangs until then
 	full  int64 // is full until then
@@ -47,7 +48,7 @@ type disk struct {
 	ops                              int
 	name                             string // file of the current operation
 	cutAt                            int    // power fails before this operation; 0 for none
-	cutHow                           vfs.Crash
+	cutHow                           vfstest.Crash
 	cut                              *vfs.Mem // the files that remain after it
 
 	// damaged says that the disk lacks data that was written and synced. detectable says that later
@@ -103,27 +104,27 @@ func (d *disk) forgetDamage() {
 
 // mount returns the file system for one life of the node.
 func (d *disk) mount() vfs.FS {
-	f := vfs.NewFault(d.mem)
+	f := vfstest.NewFault(d.mem)
 	f.Before(d.before)
 	// A failed sync could leave rot mended only in the page cache, and nobody could tell whether
 	// the log is damaged.
 	syncFails := d.fails(&d.eio, ClassSyncError)
-	f.InjectIf(vfs.OpSync, func() bool { return !(d.damaged && d.mendable) && syncFails() }, vfs.Drop, syscall.EIO)
-	f.InjectIf(vfs.OpSyncDir, d.fails(&d.eio, ClassSyncError), vfs.Fail, syscall.EIO)
-	f.InjectIf(vfs.OpWrite, d.fails(&d.short, ClassShortWrite), vfs.Short, syscall.EIO)
+	f.InjectIf(vfstest.OpSync, func() bool { return !(d.damaged && d.mendable) && syncFails() }, vfstest.Drop, syscall.EIO)
+	f.InjectIf(vfstest.OpSyncDir, d.fails(&d.eio, ClassSyncError), vfstest.Fail, syscall.EIO)
+	f.InjectIf(vfstest.OpWrite, d.fails(&d.short, ClassShortWrite), vfstest.Short, syscall.EIO)
 	readFails := d.fails(&d.badRead, ClassReadError)
 	d.unreadable = nil
-	f.InjectIf(vfs.OpRead, func() bool {
+	f.InjectIf(vfstest.OpRead, func() bool {
 		fails := readFails()
 		if fails {
 			d.unreadable = append(d.unreadable, d.name)
 		}
 		return fails
-	}, vfs.Fail, syscall.EIO)
-	f.InjectIf(vfs.OpWrite, d.harms(&d.lose, ClassLostWrite), vfs.Ignore, nil)
-	f.InjectIf(vfs.OpWrite, d.harms(&d.stray, ClassStrayWrite), vfs.Stray, nil)
+	}, vfstest.Fail, syscall.EIO)
+	f.InjectIf(vfstest.OpWrite, d.harms(&d.lose, ClassLostWrite), vfstest.Ignore, nil)
+	f.InjectIf(vfstest.OpWrite, d.harms(&d.stray, ClassStrayWrite), vfstest.Stray, nil)
 	if d.s.trial != nil { // a log works without its reserve, which takes long to write
-		f.InjectIf(vfs.OpCreate, func() bool { return strings.HasPrefix(d.name, segmentFolder+"/reserve") }, vfs.Fail, syscall.ENOSPC)
+		f.InjectIf(vfstest.OpCreate, func() bool { return strings.HasPrefix(d.name, segmentFolder+"/reserve") }, vfstest.Fail, syscall.ENOSPC)
 	}
 	full := func() bool {
 		if d.s.now >= d.full {
@@ -132,8 +133,8 @@ func (d *disk) mount() vfs.FS {
 		d.s.faults.count(ClassNoSpace)
 		return true
 	}
-	f.InjectIf(vfs.OpWrite, full, vfs.Short, syscall.ENOSPC)
-	f.InjectIf(vfs.OpCreate, full, vfs.Fail, syscall.ENOSPC)
+	f.InjectIf(vfstest.OpWrite, full, vfstest.Short, syscall.ENOSPC)
+	f.InjectIf(vfstest.OpCreate, full, vfstest.Fail, syscall.ENOSPC)
 	d.fault, d.busy, d.ops, d.cutAt, d.cut = f, false, 0, 0, nil
 	d.eio, d.short, d.badRead, d.lose, d.stray = false, false, false, false, false
 	d.end, d.proven, d.batches, d.refused = place{}, place{}, 0, 0
@@ -179,9 +180,9 @@ func (d *disk) harms(armed *bool, c Class) func() bool {
 	}
 }
 
-func (d *disk) before(op vfs.Op, name string) {
+func (d *disk) before(op vfstest.Op, name string) {
 	d.name = name
-	if op == vfs.OpRemove {
+	if op == vfstest.OpRemove {
 		d.checkRemove(name)
 	}
 	if d.ops++; d.ops == d.cutAt {
@@ -200,8 +201,8 @@ func (d *disk) armCut(r *rand.Rand, within int, kept bool) {
 
 // drawCut decides what a power cut does to unsynced data: all lost, all kept, or each block and
 // name individually, some torn, zeroed or garbage.
-func drawCut(r *rand.Rand) vfs.Crash {
-	c := vfs.Crash{Seed: r.Uint64(), KeepName: 0.5}
+func drawCut(r *rand.Rand) vfstest.Crash {
+	c := vfstest.Crash{Seed: r.Uint64(), KeepName: 0.5}
 	switch p := r.Float64(); {
 	case p < 0.4:
 	case p < 0.6:
@@ -289,5 +290,5 @@ func (d *disk) rot(r *rand.Rand) bool {
 	d.s.tracef("a bit of %s flips at offset %d of %d", p.name, offset, p.size)
 	d.damaged, d.detectable, d.mendable = true, true, d.direct && p.name == d.end.name
 	d.harmedFiles[p.name] = true
-	return d.mem.Flip(p.name, offset, 1<<r.IntN(8)) == nil
+	return vfstest.Flip(d.mem, p.name, offset, 1<<r.IntN(8)) == nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Disks restored from an older copy.
@@ -58,7 +59,7 @@ func (h *host) isImpaired() bool {
 
 // imageOf returns an image of a host's disk, whose log ends as how says.
 func (h *host) imageOf(how closing) *image {
-	x := &image{mem: h.disk.mem.Crash(vfs.KeepAll()), known: maps.Clone(h.known), closing: how}
+	x := &image{mem: h.disk.mem.Crash(vfstest.KeepAll()), known: maps.Clone(h.known), closing: how}
 	for _, n := range h.members {
 		life := uint32(0)
 		if !n.gone {
@@ -101,7 +102,7 @@ func (h *host) mayGoBack(may func(*node) bool) bool {
 func (h *host) restoreImage() {
 	x := h.image
 	h.restored, h.toldInAnyGroup = true, false
-	h.disk.mem, h.known, h.closing, h.image = x.mem.Crash(vfs.KeepAll()), maps.Clone(x.known), x.closing, nil
+	h.disk.mem, h.known, h.closing, h.image = x.mem.Crash(vfstest.KeepAll()), maps.Clone(x.known), x.closing, nil
 	for i, n := range h.members {
 		if n.gone {
 			continue

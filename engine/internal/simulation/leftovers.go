@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Nodes that join with files of an earlier cluster. That cluster had the same name and first
@@ -95,7 +96,7 @@ func (a *admin) joinWithLeftovers(r *rand.Rand) bool {
 	n.disk.snapshotDir = snapshotFolder // as in the earlier cluster
 	a.earlierNodes++
 	if whole {
-		n.disk.mem = from.Crash(vfs.KeepAll())
+		n.disk.mem = from.Crash(vfstest.KeepAll())
 	} else if err := copySnapshots(n.disk.mem, from); err != nil {
 		s.violate("snapshots can't be copied: %v", err)
 	}

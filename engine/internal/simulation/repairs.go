@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/consensus"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Nodes that repair themselves. engine/internal/storage decides that and moves the files. The
@@ -120,7 +121,7 @@ func (h *host) awaitLeaders(groups []codec.GroupID) error {
 	if d.givenUp == nil {
 		d.givenUp = takeInventory(d.mem, isInUse)
 		// A power cut may still change the files that a killed process has not synced.
-		durable := takeInventory(d.mem.Crash(vfs.LoseAll()), isInUse)
+		durable := takeInventory(d.mem.Crash(vfstest.LoseAll()), isInUse)
 		maps.DeleteFunc(d.givenUp, func(name string, hash uint64) bool { return durable[name] != hash })
 	}
 	d.cutRepair()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // rotUnderHealthyLeader damages an entry on the disk of a healthy cluster's leader while a follower
@@ -120,7 +121,7 @@ func (d *disk) copiesOf(frame []byte) (ends []place) {
 // flip flips a bit at each place whose file exists. A second call repairs them.
 func (d *disk) flip(places []place) {
 	for _, p := range places {
-		if d.mem.Flip(p.name, p.size, 1) == nil {
+		if vfstest.Flip(d.mem, p.name, p.size, 1) == nil {
 			d.flipped = true
 			d.s.tracef("a bit of %s flips at offset %d", p.name, p.size)
 		}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/wal/vfs/vfstest"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/engine/consensus"
@@ -328,7 +330,7 @@ func (n *node) rotSnapshot(r *rand.Rand) bool {
 			n.snapshotDamaged, n.flippedSnapshot = true, info.Base.ID.Index
 			n.s.rots(info.Base.ID)
 			n.s.tracef("a bit of the snapshot %s of node %d flips", name, n.id)
-			return n.disk.mem.Flip(name, r.Int64N(stat.Size), 1<<r.IntN(8)) == nil
+			return vfstest.Flip(n.disk.mem, name, r.Int64N(stat.Size), 1<<r.IntN(8)) == nil
 		}
 	}
 	return false

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Disks that another program fills for a while. Unlike with [ClassNoSpace], the free space is known
@@ -83,7 +84,7 @@ func (errFilled) Unwrap() error { return syscall.ENOSPC }
 
 // limited is a disk's file system with its capacity.
 type limited struct {
-	*vfs.Fault
+	*vfstest.Fault
 	d *disk
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/origin"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Starts with a log and snapshots that don't belong together. They run on copies of the volumes, in
@@ -42,11 +43,11 @@ func (f *faults) startWithWrongVolume(r *rand.Rand, n *node) bool {
 	}
 	for _, o := range f.s.nodes {
 		if named, usable := o.namedInSnapshot(n.id); usable && named.ID == 0 && o.disk.isFlawless() && n.isLone() && r.IntN(2) == 0 {
-			data, owner, what = n.disk.mem.Crash(vfs.KeepAll()), o, "with the snapshots of another node"
+			data, owner, what = n.disk.mem.Crash(vfstest.KeepAll()), o, "with the snapshots of another node"
 		}
 	}
 	f.s.tracef("node %d starts %s", n.id, what)
-	copied := owner.disk.mem.Crash(vfs.KeepAll())
+	copied := owner.disk.mem.Crash(vfstest.KeepAll())
 	n.crash(r, true)
 	for range 2 { // the first start may leave something that deceives the second
 		n.expectRefusal(r, data, copied, owner.snaps.rotten, what)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestRemoveSparesOtherFiles: an operator has kept a copy and a folder among the snapshots of a
@@ -23,7 +24,7 @@ func TestRemoveSparesOtherFiles(t *testing.T) {
 	if err := errors.Join(err, disk.SyncDir("/snapshots/7"), cfg.Remove()); err != nil {
 		t.Fatal(err)
 	}
-	left, err := disk.Crash(vfs.LoseAll()).ReadDir("/snapshots/7")
+	left, err := disk.Crash(vfstest.LoseAll()).ReadDir("/snapshots/7")
 	if want := []string{snapshot + ".copy", "checked"}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("after a power cut there are %q, %v; want %q", left, err, want)
 	}
@@ -31,12 +32,12 @@ func TestRemoveSparesOtherFiles(t *testing.T) {
 
 // TestRemoveTellsKeptFromFailed: a refused deletion can wait, unlike a failed sync.
 func TestRemoveTellsKeptFromFailed(t *testing.T) {
-	for op, kept := range map[vfs.Op]bool{vfs.OpRemove: true, vfs.OpSyncDir: false} {
-		disk := vfs.NewFault(vfs.NewMem())
+	for op, kept := range map[vfstest.Op]bool{vfstest.OpRemove: true, vfstest.OpSyncDir: false} {
+		disk := vfstest.NewFault(vfs.NewMem())
 		if err := vfs.MkdirAll(disk, "/snapshots/7", 0o700); err != nil {
 			t.Fatal(err)
 		}
-		disk.Inject(op, 1, vfs.Fail, os.ErrPermission)
+		disk.Inject(op, 1, vfstest.Fail, os.ErrPermission)
 		cfg := Config{FS: disk, Dir: "/snapshots", Group: 7}
 		if err := cfg.Remove(); err == nil || errors.Is(err, ErrKept) != kept {
 			t.Errorf("%v fails: %v", op, err)

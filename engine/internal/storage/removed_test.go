@@ -12,14 +12,15 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Files of a removed group that can't be deleted don't stop the host, but keep that group from
 // opening again.
 func TestRemovedGroupWithHeldFiles(t *testing.T) {
 	t.Parallel()
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpRemove, func() bool { return true }, vfs.Fail, os.ErrPermission)
+	disk := vfstest.NewFault(vfs.NewMem())
+	disk.InjectIf(vfstest.OpRemove, func() bool { return true }, vfstest.Fail, os.ErrPermission)
 	var logged bytes.Buffer
 	s := &Storage{
 		cfg:           Config{SnapshotLogger: slog.New(slog.NewTextHandler(&logged, nil))},
@@ -40,8 +41,8 @@ func TestRemovalReportsHeldFilesAndGoesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var released atomic.Bool
-		disk := vfs.NewFault(vfs.NewMem())
-		disk.InjectIf(vfs.OpRemove, func() bool { return !released.Load() }, vfs.Fail, os.ErrPermission)
+		disk := vfstest.NewFault(vfs.NewMem())
+		disk.InjectIf(vfstest.OpRemove, func() bool { return !released.Load() }, vfstest.Fail, os.ErrPermission)
 		s := &Storage{snapshotPlace: space.Place{FS: disk, Dir: "/snapshots"}, members: map[codec.GroupID]*Member{}}
 		for group, dir := range map[codec.GroupID]string{7: "/snapshots/7", 8: "/snapshots/8"} {
 			if err := vfs.MkdirAll(disk, dir, 0o700); err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestLeaderThatCannotReadItsLog: a leader that can't read the entries that a follower needs keeps
@@ -26,7 +27,7 @@ func TestLeaderThatCannotReadItsLog(t *testing.T) {
 		network, b := netio.NewNetwork(), newAnswerLog()
 		var s seats
 		var unreadable [3]atomic.Bool
-		var disks [3]*vfs.Fault
+		var disks [3]*vfstest.Fault
 		machines := make([]*machine, 3)
 		open := func(i int) {
 			id := codec.NodeID(i + 1)
@@ -45,8 +46,8 @@ func TestLeaderThatCannotReadItsLog(t *testing.T) {
 		}
 		var members []codec.Node
 		for i := range disks {
-			disks[i] = vfs.NewFault(vfs.NewMem())
-			disks[i].InjectIf(vfs.OpRead, unreadable[i].Load, vfs.Fail, syscall.EIO)
+			disks[i] = vfstest.NewFault(vfs.NewMem())
+			disks[i].InjectIf(vfstest.OpRead, unreadable[i].Load, vfstest.Fail, syscall.EIO)
 			open(i)
 			members = append(members, codec.Node{ID: codec.NodeID(i + 1), Address: s[i].Load().Addr()})
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/codec/contract"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const (
@@ -49,7 +50,7 @@ func readLog(node codec.NodeID, disk *vfs.Mem) (diskLog, error) { return readLog
 
 func readLogOf(node codec.NodeID, disk *vfs.Mem, group codec.GroupID) (l diskLog, err error) {
 	log, err := wal.OpenSimulation(memConfig(node), wal.Simulation{
-		FS: disk.Crash(vfs.KeepAll()), Random: bytes.NewReader(make([]byte, 16)), Manual: true,
+		FS: disk.Crash(vfstest.KeepAll()), Random: bytes.NewReader(make([]byte, 16)), Manual: true,
 	})
 	if err != nil {
 		return l, err

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // stopsWith checks that a node stopped by itself with an error of the disk, and returns it to all
@@ -40,9 +41,9 @@ func TestDiskFullOfANode(t *testing.T) {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EIO} {
 		t.Run(cause.Error(), func(t *testing.T) {
 			mem, b := vfs.NewMem(), newAnswerLog()
-			disk := vfs.NewFault(mem)
+			disk := vfstest.NewFault(mem)
 			var full atomic.Bool
-			disk.InjectIf(vfs.OpWrite, full.Load, vfs.Short, cause)
+			disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Short, cause)
 			open := func() *solo {
 				log, err := wal.OpenSimulation(memConfig(1), wal.Simulation{FS: disk, Random: rand.NewChaCha8([32]byte{})})
 				if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/testbed"
-	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestPowerCutOfANewNode cuts the power of a node before each disk operation in turn, beginning
@@ -69,7 +69,7 @@ func (g *grid) newNodeWithCut(ctx context.Context, step int) (cut bool, err erro
 	default:
 		return false, nil
 	}
-	left, _, err := g.disks[hurt].afterCut(vfs.LoseAll())
+	left, _, err := g.disks[hurt].afterCut(vfstest.LoseAll())
 	if err == nil {
 		err = g.stop(hurt)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // grid is a cluster in this process whose nodes' disks can lose power. It runs in a synctest
@@ -152,9 +153,9 @@ func (g *grid) check(victims []int) (map[int]*vfs.Mem, error) {
 	promised := g.answerLog.promises()
 	left, logs := map[int]*vfs.Mem{}, map[codec.NodeID]diskLog{}
 	for i, d := range g.disks {
-		crash := vfs.LoseAll()
+		crash := vfstest.LoseAll()
 		if contains(victims, i) {
-			crash = vfs.RandomCrash(g.r.Uint64())
+			crash = vfstest.RandomCrash(g.r.Uint64())
 		}
 		disk, taken, err := d.afterCut(crash)
 		if err != nil {
@@ -233,7 +234,7 @@ func (g *grid) restart(i int, left *vfs.Mem) error {
 		g.cuts++
 		g.repairs++
 		var taken int
-		if left, taken, err = g.disks[i].afterCut(vfs.RandomCrash(g.r.Uint64())); err != nil {
+		if left, taken, err = g.disks[i].afterCut(vfstest.RandomCrash(g.r.Uint64())); err != nil {
 			return err
 		}
 		g.count(taken)
@@ -402,7 +403,7 @@ func TestCheckerNoticesDisksThatLie(t *testing.T) {
 			logs := map[codec.NodeID]diskLog{}
 			promised := g.answerLog.promises()
 			for i, d := range g.disks {
-				left, _, err := d.afterCut(vfs.LoseAll())
+				left, _, err := d.afterCut(vfstest.LoseAll())
 				if err == nil {
 					logs[codec.NodeID(i+1)], err = readLog(codec.NodeID(i+1), left)
 				}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // errPowerOff is returned by every operation of a disk without power.
@@ -118,7 +119,7 @@ func (d *powerDisk) read(op func() error) error {
 
 // afterCut returns the contents after the power is back, and how many bytes that readers saw are
 // lost or changed. For a disk with power it returns what a cut at this moment would leave.
-func (d *powerDisk) afterCut(c vfs.Crash) (left *vfs.Mem, taken int, err error) {
+func (d *powerDisk) afterCut(c vfstest.Crash) (left *vfs.Mem, taken int, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	left = d.mem.Crash(c)
@@ -350,7 +351,7 @@ func TestPowerDisk(t *testing.T) {
 	if _, err := f.ReadAt(make([]byte, 1), 0); !errors.Is(err, errPowerOff) {
 		t.Fatalf("a read without power: %v", err)
 	}
-	left, taken, err := d.afterCut(vfs.LoseAll())
+	left, taken, err := d.afterCut(vfstest.LoseAll())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/snapshot"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // keptMachine is a machine with snapshots.
@@ -98,7 +99,7 @@ func checkKept(node codec.NodeID, disk *vfs.Mem) error {
 	if _, err := disk.Stat(snapshotDir + "/1"); err != nil && l.state.Base.ID.IsZero() {
 		return nil
 	}
-	store, err := snapshot.Open(snapshot.Config{FS: disk.Crash(vfs.KeepAll()), Dir: snapshotDir + "/1", Cluster: clusterID, Group: group})
+	store, err := snapshot.Open(snapshot.Config{FS: disk.Crash(vfstest.KeepAll()), Dir: snapshotDir + "/1", Cluster: clusterID, Group: group})
 	if err != nil {
 		return err
 	}
@@ -257,7 +258,7 @@ func installWithCut(ctx context.Context, seed uint64, step int) (cut bool, err e
 	if err := g.stop(away); err != nil {
 		return true, err
 	}
-	left, _, err := g.disks[away].afterCut(vfs.RandomCrash(seed + uint64(step)))
+	left, _, err := g.disks[away].afterCut(vfstest.RandomCrash(seed + uint64(step)))
 	if err != nil {
 		return true, err
 	}
@@ -366,7 +367,7 @@ func snapshotWithCut(ctx context.Context, seed uint64, step int, place statePlac
 	if err := g.stop(hurt); err != nil {
 		return true, err
 	}
-	left, _, err := g.disks[hurt].afterCut(vfs.RandomCrash(seed + uint64(step)))
+	left, _, err := g.disks[hurt].afterCut(vfstest.RandomCrash(seed + uint64(step)))
 	if err != nil {
 		return true, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/site"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 const (
@@ -291,7 +292,7 @@ func (c *cluster) cutPower(m *site.Machine) {
 		g.on(m).lostPower.Store(true)
 	}
 	c.end(m, func() error {
-		m.CutPower(oneOf(c.random, vfs.LoseAll(), vfs.RandomCrash(c.random.Uint64())))
+		m.CutPower(oneOf(c.random, vfstest.LoseAll(), vfstest.RandomCrash(c.random.Uint64())))
 		for _, g := range c.groups {
 			if disk := g.on(m).disk; disk != nil {
 				disk.cutPower(c.random)

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // aloneOn returns the settings of a single node whose log and snapshots are on a disk.
@@ -56,13 +57,13 @@ func TestCloseWhileASnapshotIsHeld(t *testing.T) {
 }
 
 func closeWhileRefused(t *testing.T, refusal error) {
-	disk := vfs.NewFault(vfs.NewMem())
+	disk := vfstest.NewFault(vfs.NewMem())
 	var allowed atomic.Int64 // opens of a snapshot before the first refusal
 	held := false
-	disk.Before(func(op vfs.Op, name string) {
-		held = op == vfs.OpOpen && strings.HasSuffix(name, ".snapshot") && allowed.Add(-1) < 0
+	disk.Before(func(op vfstest.Op, name string) {
+		held = op == vfstest.OpOpen && strings.HasSuffix(name, ".snapshot") && allowed.Add(-1) < 0
 	})
-	disk.InjectIf(vfs.OpOpen, func() bool { return held }, vfs.Fail, refusal)
+	disk.InjectIf(vfstest.OpOpen, func() bool { return held }, vfstest.Fail, refusal)
 	var state testbed.Blob
 	open := func(opens int64) *engine.Raft {
 		allowed.Store(opens)
@@ -112,7 +113,7 @@ func TestCloseWhileASegmentIsHeld(t *testing.T) {
 		},
 	} {
 		testbed.RunVirtually(t, name, func(t *testing.T) {
-			disk := vfs.NewFault(vfs.NewMem())
+			disk := vfstest.NewFault(vfs.NewMem())
 			n, whole, err := open(aloneOn(t, disk))
 			if err != nil {
 				t.Fatal(err)
@@ -120,8 +121,8 @@ func TestCloseWhileASegmentIsHeld(t *testing.T) {
 			formAndWrite(t, n)
 			released := time.Now().Add(time.Minute)
 			held := func() bool { return time.Now().Before(released) }
-			disk.InjectIf(vfs.OpCreate, held, vfs.Fail, syscall.EBUSY)
-			disk.InjectIf(vfs.OpOpen, held, vfs.Fail, syscall.EBUSY)
+			disk.InjectIf(vfstest.OpCreate, held, vfstest.Fail, syscall.EBUSY)
+			disk.InjectIf(vfstest.OpOpen, held, vfstest.Fail, syscall.EBUSY)
 			if err := n.SubmitAsync(context.Background(), engine.Proposal{Data: make([]byte, 128<<10)}, func(engine.Result, error) {}); err != nil {
 				t.Fatal(err)
 			}

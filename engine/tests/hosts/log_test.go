@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestFailureOfAHostsLog ends the host and all of its groups with the same error.
@@ -21,8 +22,8 @@ func TestFailureOfAHostsLog(t *testing.T) {
 		t.Run(fmt.Sprint(open, " groups"), func(t *testing.T) {
 			t.Parallel()
 			var broken atomic.Bool
-			disk := vfs.NewFault(vfs.NewMem())
-			disk.InjectIf(vfs.OpSync, broken.Load, vfs.Fail, syscall.EIO)
+			disk := vfstest.NewFault(vfs.NewMem())
+			disk.InjectIf(vfstest.OpSync, broken.Load, vfstest.Fail, syscall.EIO)
 			log, err := wal.OpenSimulation(wal.Config{Dir: "node", ClusterID: "hosts", Node: 1, SpareBytes: -1}, wal.Simulation{FS: disk, Random: testbed.Incarnations{With: 1}})
 			if err != nil {
 				t.Fatal(err)

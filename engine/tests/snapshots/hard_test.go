@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/shipment"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // TestManyPeersAreSentSnapshots: five learners at once, two at a time.
@@ -188,8 +189,8 @@ func TestFullDiskOfAReceiver(t *testing.T) { testbed.Virtually(t, testFullDiskOf
 
 func testFullDiskOfAReceiver(t *testing.T) {
 	var full atomic.Bool
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+	disk := vfstest.NewFault(vfs.NewMem())
+	disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Fail, syscall.ENOSPC)
 	var away codec.NodeID
 	o, _ := testbed.Kept(testbed.Options{Nodes: 3, TCP: true, Adjust: func(cfg *engine.Config) {
 		testbed.Still(cfg)

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // wrongStates are states that a program may pass by mistake.
@@ -152,8 +153,8 @@ func testFollowerWithoutRoomForAState(t *testing.T) {
 		if full[cfg.NodeID] == nil {
 			full[cfg.NodeID] = &atomic.Bool{}
 		}
-		disk := vfs.NewFault(vfs.NewMem())
-		disk.InjectIf(vfs.OpWrite, full[cfg.NodeID].Load, vfs.Fail, syscall.ENOSPC)
+		disk := vfstest.NewFault(vfs.NewMem())
+		disk.InjectIf(vfstest.OpWrite, full[cfg.NodeID].Load, vfstest.Fail, syscall.ENOSPC)
 		cfg.SnapshotFS, cfg.SnapshotDir = disk, "/snapshots"
 	}})
 	c := testbed.Start(t, o)
@@ -180,8 +181,8 @@ func testFollowerWithoutRoomForAState(t *testing.T) {
 func TestLeaderWithoutRoomForAState(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+	disk := vfstest.NewFault(vfs.NewMem())
+	disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Fail, syscall.ENOSPC)
 	sm := newKept()
 	r := testbed.OpenAloneIn(t, t.TempDir(), sm, func(cfg *engine.Config) { cfg.SnapshotFS, cfg.SnapshotDir = disk, "/snapshots" })
 	testbed.Put(t, r, []byte("old"))

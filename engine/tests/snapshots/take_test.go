@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // taken waits until a node has taken this many snapshots.
@@ -167,8 +168,8 @@ func TestSnapshotThatFails(t *testing.T) { testbed.Virtually(t, testSnapshotThat
 
 func testSnapshotThatFails(t *testing.T) {
 	var full atomic.Bool
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+	disk := vfstest.NewFault(vfs.NewMem())
+	disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Fail, syscall.ENOSPC)
 	o, machines := testbed.Kept(testbed.Options{Nodes: 1, Memory: true, Adjust: func(cfg *engine.Config) {
 		testbed.ManualSnapshots(cfg)
 		cfg.SnapshotFS, cfg.SnapshotDir = disk, "/snapshots"

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/snapshots"
 	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 func snapshotFiles(t *testing.T, dir string) []string {
@@ -131,8 +132,8 @@ func TestPanicOfApplied(t *testing.T) {
 func TestFullDiskOfARestore(t *testing.T) {
 	t.Parallel()
 	var full atomic.Bool
-	disk := vfs.NewFault(vfs.NewMem())
-	disk.InjectIf(vfs.OpWrite, full.Load, vfs.Fail, syscall.ENOSPC)
+	disk := vfstest.NewFault(vfs.NewMem())
+	disk.InjectIf(vfstest.OpWrite, full.Load, vfstest.Fail, syscall.ENOSPC)
 	dir := t.TempDir()
 	onDisk := func(c *engine.Config) { c.SnapshotFS, c.SnapshotDir = disk, "/snapshots" }
 	sm := &testbed.Blob{}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace/millrace/wal/vfs"
+	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // reportsOnce is a file system whose first directory sync waits for its result. All others succeed.
@@ -53,13 +54,13 @@ func TestFailedDirectorySyncReachesEveryCaller(t *testing.T) {
 
 // The error that means a held file leaves the disk in doubt if it comes from a write or a sync.
 func TestOnlyCallsWithoutEffectAreRepeated(t *testing.T) {
-	for op, want := range map[vfs.Op]error{
-		vfs.OpCreate: nil, vfs.OpTruncate: nil, vfs.OpReadDir: nil,
-		vfs.OpWrite: syscall.EBUSY, vfs.OpSync: syscall.EBUSY, vfs.OpSyncDir: syscall.EBUSY,
+	for op, want := range map[vfstest.Op]error{
+		vfstest.OpCreate: nil, vfstest.OpTruncate: nil, vfstest.OpReadDir: nil,
+		vfstest.OpWrite: syscall.EBUSY, vfstest.OpSync: syscall.EBUSY, vfstest.OpSyncDir: syscall.EBUSY,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			below := vfs.NewFault(vfs.NewMem())
-			below.Inject(op, 1, vfs.Fail, syscall.EBUSY)
+			below := vfstest.NewFault(vfs.NewMem())
+			below.Inject(op, 1, vfstest.Fail, syscall.EBUSY)
 			fsys := New(below, slog.New(slog.DiscardHandler), false)
 			fsys.Start(nil)
 			f, err := fsys.OpenFile("/file", os.O_CREATE|os.O_RDWR, 0o600)

@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"errors"
@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/millrace/millrace/wal/vfs"
 )
 
-func writeSynced(t *testing.T, fsys FS, name, text string) File {
+func writeSynced(t *testing.T, fsys vfs.FS, name, text string) vfs.File {
 	t.Helper()
 	f, err := fsys.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err == nil {
@@ -27,9 +29,9 @@ func writeSynced(t *testing.T, fsys FS, name, text string) File {
 	return f
 }
 
-func contents(t *testing.T, fsys FS, name string) string {
+func contents(t *testing.T, fsys vfs.FS, name string) string {
 	t.Helper()
-	b, err := ReadFile(fsys, name, nil)
+	b, err := vfs.ReadFile(fsys, name, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,12 +41,12 @@ func contents(t *testing.T, fsys FS, name string) string {
 // TestFlipDamagesDurableData checks that a flipped bit is visible at once and survives a power
 // failure.
 func TestFlipDamagesDurableData(t *testing.T) {
-	m := NewMem()
+	m := vfs.NewMem()
 	f := writeSynced(t, m, "/a", "damage")
 	if _, err := f.WriteAt([]byte("XX"), 4); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Flip("/a", 1, 'a'^'u'); err != nil {
+	if err := Flip(m, "/a", 1, 'a'^'u'); err != nil {
 		t.Fatal(err)
 	}
 	if got := contents(t, m, "/a"); got != "dumaXX" {
@@ -54,7 +56,7 @@ func TestFlipDamagesDurableData(t *testing.T) {
 		t.Errorf("after a power cut %q, want %q", got, "dumage")
 	}
 	for name, offset := range map[string]int64{"/a": 6, "/b": 0, "/": 0} {
-		if err := m.Flip(name, offset, 1); !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) {
+		if err := Flip(m, name, offset, 1); !errors.Is(err, io.EOF) && !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("flip of %s at %d: %v, want an error", name, offset, err)
 		}
 	}
@@ -63,7 +65,7 @@ func TestFlipDamagesDurableData(t *testing.T) {
 // TestStrayWriteLandsElsewhere checks that a stray write reports success and writes to half the
 // offset.
 func TestStrayWriteLandsElsewhere(t *testing.T) {
-	f := NewFault(NewMem())
+	f := NewFault(vfs.NewMem())
 	file := writeSynced(t, f, "/a", "0123456789")
 	f.Inject(OpWrite, 1, Stray, nil)
 	if n, err := file.WriteAt([]byte("xy"), 8); n != 2 || err != nil {

@@ -1,8 +1,10 @@
-package vfs
+package vfstest
 
 import (
 	"math/rand/v2"
 	"slices"
+
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Crash describes how a simulated power failure treats data that was not synced. Probabilities
@@ -19,7 +21,7 @@ type Crash struct {
 	// Garbage is the probability that a lost block beyond the old end of its file contains random
 	// data instead of zeros.
 	Garbage float64
-	// DestroyPage is the probability that a page of [PageBytes] that was being written loses all
+	// DestroyPage is the probability that a page of [vfs.PageBytes] that was being written loses all
 	// its content, even the bytes that were durable. It then holds zeros, or random data with the
 	// probability Garbage. Disks without protection against power loss may do that. [RandomCrash]
 	// leaves it at 0.
@@ -49,32 +51,26 @@ func RandomCrash(seed uint64) Crash {
 	return c
 }
 
-// Crash returns a copy of the file system as a power failure could leave it now. m is not changed.
-// The result depends only on the state of m and on c.
-func (m *Mem) Crash(c Crash) *Mem {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.volatile {
-		return NewVolatile()
-	}
-	s := crasher{c: c, r: rand.New(rand.NewPCG(c.Seed, 2)), done: map[*memNode]*memNode{}}
-	return &Mem{root: s.node(m.root), locks: map[string]bool{}}
+// Survivor implements [vfs.PowerCut]. The result depends only on the files and on c.
+func (c Crash) Survivor(root *vfs.MemNode) *vfs.MemNode {
+	s := crasher{c: c, r: rand.New(rand.NewPCG(c.Seed, 2)), done: map[*vfs.MemNode]*vfs.MemNode{}}
+	return s.node(root)
 }
 
 type crasher struct {
 	c Crash
 	r *rand.Rand
 	// done has the copies of files, which can have two names if a rename was partly lost.
-	done map[*memNode]*memNode
+	done map[*vfs.MemNode]*vfs.MemNode
 }
 
-func (s *crasher) node(n *memNode) *memNode {
+func (s *crasher) node(n *vfs.MemNode) *vfs.MemNode {
 	if out, ok := s.done[n]; ok {
 		return out
 	}
-	var out *memNode
-	if n.dir {
-		out = newMemDir()
+	var out *vfs.MemNode
+	if n.Dir {
+		out = vfs.NewMemDir()
 		s.done[n] = out
 		s.names(n, out)
 	} else {
@@ -85,58 +81,59 @@ func (s *crasher) node(n *memNode) *memNode {
 }
 
 // names picks, for each name in sorted order, either the current or the last synced version.
-func (s *crasher) names(n, out *memNode) {
-	all := make([]string, 0, len(n.names)+len(n.diskName))
-	for name := range n.names {
+func (s *crasher) names(n, out *vfs.MemNode) {
+	all := make([]string, 0, len(n.Names)+len(n.DiskNames))
+	for name := range n.Names {
 		all = append(all, name)
 	}
-	for name := range n.diskName {
-		if _, ok := n.names[name]; !ok {
+	for name := range n.DiskNames {
+		if _, ok := n.Names[name]; !ok {
 			all = append(all, name)
 		}
 	}
 	slices.Sort(all)
 	for _, name := range all {
-		child := n.diskName[name]
-		if n.names[name] != child && s.r.Float64() < s.c.KeepName {
-			child = n.names[name]
+		child := n.DiskNames[name]
+		if n.Names[name] != child && s.r.Float64() < s.c.KeepName {
+			child = n.Names[name]
 		}
 		if child != nil {
 			survivor := s.node(child)
-			out.names[name], out.diskName[name] = survivor, survivor
+			out.Names[name], out.DiskNames[name] = survivor, survivor
 		}
 	}
 }
 
 // file decides about each block. The size is the synced one, the current one, or at a block
 // boundary between them.
-func (s *crasher) file(n *memNode) *memNode {
-	data := slices.Clone(n.disk)
-	if len(n.data) != len(n.disk) && len(n.dirty) > 0 {
-		data = resize(data, s.size(len(n.disk), len(n.data)))
+func (s *crasher) file(n *vfs.MemNode) *vfs.MemNode {
+	data := slices.Clone(n.Disk)
+	if len(n.Data) != len(n.Disk) && len(n.Dirty) > 0 {
+		size := s.size(len(n.Disk), len(n.Data))
+		data = append(data, make([]byte, max(size-len(data), 0))...)[:size]
 	}
-	blocks := make([]int64, 0, len(n.dirty))
-	for b := range n.dirty {
-		if _, failed := n.failed[b]; !failed {
+	blocks := make([]int64, 0, len(n.Dirty))
+	for b := range n.Dirty {
+		if _, failed := n.Failed[b]; !failed {
 			blocks = append(blocks, b)
 		}
 	}
 	slices.Sort(blocks)
 	for _, b := range blocks {
-		from, to := int(b*BlockBytes), int((b+1)*BlockBytes)
+		from, to := int(b*vfs.BlockBytes), int((b+1)*vfs.BlockBytes)
 		s.block(n, data, from, min(to, len(data)))
 	}
 	if s.c.DestroyPage > 0 {
 		s.destroyPages(data, blocks)
 	}
-	return &memNode{data: data, disk: slices.Clone(data), dirty: map[int64]struct{}{}}
+	return &vfs.MemNode{Data: data, Disk: slices.Clone(data), Dirty: map[int64]struct{}{}}
 }
 
 // destroyPages decides about each page that has one of the blocks, which are sorted.
 func (s *crasher) destroyPages(data []byte, blocks []int64) {
 	previous := -1
 	for _, b := range blocks {
-		from := int(b*BlockBytes) / PageBytes * PageBytes
+		from := int(b*vfs.BlockBytes) / vfs.PageBytes * vfs.PageBytes
 		if from == previous || from >= len(data) {
 			continue
 		}
@@ -144,7 +141,7 @@ func (s *crasher) destroyPages(data []byte, blocks []int64) {
 		if s.r.Float64() >= s.c.DestroyPage {
 			continue
 		}
-		page := data[from:min(from+PageBytes, len(data))]
+		page := data[from:min(from+vfs.PageBytes, len(data))]
 		clear(page)
 		if s.r.Float64() < s.c.Garbage {
 			s.scramble(page)
@@ -163,17 +160,17 @@ func (s *crasher) size(disk, seen int) int {
 		return seen
 	}
 	low, high := min(disk, seen), max(disk, seen)
-	if between := (low/BlockBytes + 1) * BlockBytes; between < high && s.c.KeepBlock > 0 && s.r.IntN(2) == 0 {
-		return between + s.r.IntN((high-between)/BlockBytes+1)*BlockBytes
+	if between := (low/vfs.BlockBytes + 1) * vfs.BlockBytes; between < high && s.c.KeepBlock > 0 && s.r.IntN(2) == 0 {
+		return between + s.r.IntN((high-between)/vfs.BlockBytes+1)*vfs.BlockBytes
 	}
 	return disk
 }
 
-func (s *crasher) block(n *memNode, data []byte, from, to int) {
+func (s *crasher) block(n *vfs.MemNode, data []byte, from, to int) {
 	keep := s.r.Float64() < s.c.KeepBlock
 	torn := s.r.Float64() < s.c.TornBlock
 	garbage := s.r.Float64() < s.c.Garbage
-	cut := s.r.IntN(BlockBytes)
+	cut := s.r.IntN(vfs.BlockBytes)
 	if from >= to {
 		return
 	}
@@ -181,12 +178,12 @@ func (s *crasher) block(n *memNode, data []byte, from, to int) {
 		if torn {
 			to = min(to, from+cut)
 		}
-		if end := min(to, len(n.data)); end > from {
-			copy(data[from:end], n.data[from:end])
+		if end := min(to, len(n.Data)); end > from {
+			copy(data[from:end], n.Data[from:end])
 		}
 		return
 	}
-	if garbage && from >= len(n.disk) {
+	if garbage && from >= len(n.Disk) {
 		s.scramble(data[from:to])
 	}
 }

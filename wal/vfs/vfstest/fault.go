@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 // Op is a kind of file system operation.
@@ -52,8 +54,8 @@ const (
 	// Ignore does nothing and reports success.
 	Ignore
 	// Drop makes a file's sync fail and loses the unsynced blocks. They can still be read, but no
-	// later sync writes them, even if they are written again, until [Reread], [Direct] I/O or a
-	// truncation drops them from the cache. Without [Mem] below, or for other operations, it is
+	// later sync writes them, even if they are written again, until [vfs.Reread], [vfs.Direct] I/O or a
+	// truncation drops them from the cache. Without [vfs.Mem] below, or for other operations, it is
 	// Fail.
 	Drop
 	// Stray writes the data to half the intended offset and reports success. At offset 0, and for
@@ -66,7 +68,7 @@ const (
 //
 // Owner: none; mu guards everything, because a log and a test use it at the same time.
 type Fault struct {
-	fs       FS
+	fs       vfs.FS
 	mu       sync.Mutex
 	counts   [OpEnd]int
 	rules    []rule
@@ -84,7 +86,7 @@ type rule struct {
 }
 
 // NewFault wraps a file system. Nothing fails until [Fault.Inject] or [Fault.InjectIf] is called.
-func NewFault(fsys FS) *Fault { return &Fault{fs: fsys} }
+func NewFault(fsys vfs.FS) *Fault { return &Fault{fs: fsys} }
 
 // Inject makes the nth operation of a kind from now on fail with an effect, where 1 is the next
 // one. err is the error returned, if any.
@@ -126,12 +128,12 @@ func (f *Fault) FreeBytes(dir string) (int64, error) {
 	return f.free, nil
 }
 
-// CheckDirect asks the wrapped file system, for [CheckDirect]. It is not counted.
-func (f *Fault) CheckDirect(name string) error { return CheckDirect(f.fs, name) }
+// CheckDirect asks the wrapped file system, for [vfs.CheckDirect]. It is not counted.
+func (f *Fault) CheckDirect(name string) error { return vfs.CheckDirect(f.fs, name) }
 
-// Reread asks the wrapped file system, for [Reread]. It is not counted.
+// Reread asks the wrapped file system, for [vfs.Reread]. It is not counted.
 func (f *Fault) Reread(name string) error {
-	done, err := Reread(f.fs, name)
+	done, err := vfs.Reread(f.fs, name)
 	if err == nil && !done {
 		return pathError("reread", name, errors.ErrUnsupported)
 	}
@@ -183,13 +185,13 @@ func (f *Fault) do(op Op, name string, run func() error, instead func(rule) erro
 	return run()
 }
 
-// OpenFile implements [FS].
-func (f *Fault) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
+// OpenFile implements [vfs.FS].
+func (f *Fault) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
 	op := OpOpen
 	if flag&os.O_CREATE != 0 {
 		op = OpCreate
 	}
-	var file File
+	var file vfs.File
 	err := f.do(op, name, func() (err error) {
 		file, err = f.fs.OpenFile(name, flag, perm)
 		return err
@@ -201,13 +203,13 @@ func (f *Fault) OpenFile(name string, flag int, perm fs.FileMode) (File, error) 
 		return nil, pathError("open", name, fs.ErrInvalid) // opening a file can't be ignored
 	}
 	unit := 1
-	if flag&Direct != 0 {
-		unit = PageBytes
+	if flag&vfs.Direct != 0 {
+		unit = vfs.PageBytes
 	}
 	return &faultFile{fault: f, file: file, name: name, unit: unit}, nil
 }
 
-// ReadDir implements [FS].
+// ReadDir implements [vfs.FS].
 func (f *Fault) ReadDir(name string) (names []string, err error) {
 	err = f.do(OpReadDir, name, func() (err error) {
 		names, err = f.fs.ReadDir(name)
@@ -216,35 +218,35 @@ func (f *Fault) ReadDir(name string) (names []string, err error) {
 	return names, err
 }
 
-// Stat implements [FS]. It is not counted.
-func (f *Fault) Stat(name string) (Info, error) { return f.fs.Stat(name) }
+// Stat implements [vfs.FS]. It is not counted.
+func (f *Fault) Stat(name string) (vfs.Info, error) { return f.fs.Stat(name) }
 
-// Mkdir implements [FS].
+// Mkdir implements [vfs.FS].
 func (f *Fault) Mkdir(name string, perm fs.FileMode) error {
 	return f.do(OpMkdir, name, func() error { return f.fs.Mkdir(name, perm) }, nil)
 }
 
-// Remove implements [FS].
+// Remove implements [vfs.FS].
 func (f *Fault) Remove(name string) error {
 	return f.do(OpRemove, name, func() error { return f.fs.Remove(name) }, nil)
 }
 
-// Rename implements [FS].
+// Rename implements [vfs.FS].
 func (f *Fault) Rename(from, to string) error {
 	return f.do(OpRename, from, func() error { return f.fs.Rename(from, to) }, nil)
 }
 
-// SyncDir implements [FS].
+// SyncDir implements [vfs.FS].
 func (f *Fault) SyncDir(name string) error {
 	return f.do(OpSyncDir, name, func() error { return f.fs.SyncDir(name) }, nil)
 }
 
-// Lock implements [FS]. It is not counted.
+// Lock implements [vfs.FS]. It is not counted.
 func (f *Fault) Lock(name string, perm fs.FileMode) (io.Closer, error) { return f.fs.Lock(name, perm) }
 
 type faultFile struct {
 	fault *Fault
-	file  File
+	file  vfs.File
 	name  string
 	unit  int // alignment of writes
 }
@@ -252,7 +254,7 @@ type faultFile struct {
 // half returns half of a size or offset, aligned for the file.
 func (f *faultFile) half(n int64) int64 { return n / 2 / int64(f.unit) * int64(f.unit) }
 
-// ReadAt implements [File].
+// ReadAt implements [vfs.File].
 func (f *faultFile) ReadAt(p []byte, off int64) (n int, err error) {
 	err = f.fault.do(OpRead, f.name, func() (err error) {
 		n, err = f.file.ReadAt(p, off)
@@ -279,7 +281,7 @@ func (f *faultFile) Evict() error {
 	return pathError("evict", f.name, errors.ErrUnsupported)
 }
 
-// WriteAt implements [File].
+// WriteAt implements [vfs.File].
 func (f *faultFile) WriteAt(p []byte, off int64) (n int, err error) {
 	n = len(p) // an ignored write reports success
 	err = f.fault.do(OpWrite, f.name, func() (err error) {
@@ -303,30 +305,45 @@ func (f *faultFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Truncate implements [File].
+// Truncate implements [vfs.File].
 func (f *faultFile) Truncate(size int64) error {
 	return f.fault.do(OpTruncate, f.name, func() error { return f.file.Truncate(size) }, nil)
 }
 
-// Sync implements [File].
+// Sync implements [vfs.File].
 func (f *faultFile) Sync() error { return f.sync(f.file.Sync) }
 
-// SyncRange is used by [Syncer.Overwrite]. It counts as [OpSync].
+// SyncRange is used by [vfs.Syncer.Overwrite]. It counts as [OpSync].
 func (f *faultFile) SyncRange(offset, bytes int64) error {
-	return f.sync(func() error { return syncRange(f.file, offset, bytes) })
+	return f.sync(func() error { return vfs.SyncRange(f.file, offset, bytes) })
 }
 
 func (f *faultFile) sync(run func() error) error {
 	return f.fault.do(OpSync, f.name, run, func(r rule) error {
-		if m, ok := f.file.(*memFile); ok && r.effect == Drop {
-			m.dropUnsynced()
+		if m, ok := f.file.(interface{ Edit(func(*vfs.MemNode)) }); ok && r.effect == Drop {
+			m.Edit(dropUnsynced)
 		}
 		return pathError("sync", f.name, r.err)
 	})
 }
 
-// Size implements [File]. It is not counted.
+// Size implements [vfs.File]. It is not counted.
 func (f *faultFile) Size() (int64, error) { return f.file.Size() }
 
-// Close implements [File]. It is not counted.
+// Close implements [vfs.File]. It is not counted.
 func (f *faultFile) Close() error { return f.file.Close() }
+
+// dropUnsynced simulates a failed sync; see [Drop].
+func dropUnsynced(n *vfs.MemNode) {
+	if n.Failed == nil {
+		n.Failed = map[int64]struct{}{}
+	}
+	for b := range n.Dirty {
+		if b*vfs.BlockBytes < int64(len(n.Data)) { // truncated blocks have no page that could fail
+			n.Failed[b] = struct{}{}
+			delete(n.Dirty, b)
+		}
+	}
+}
+
+func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }

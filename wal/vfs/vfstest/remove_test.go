@@ -1,16 +1,18 @@
-package vfs
+package vfstest
 
 import (
 	"errors"
 	"io/fs"
 	"os"
 	"testing"
+
+	"github.com/millrace/millrace/wal/vfs"
 )
 
 func TestRemoveDir(t *testing.T) {
 	t.Parallel()
-	m := NewMem()
-	if err := MkdirAll(m, "a/b", 0o700); err != nil {
+	m := vfs.NewMem()
+	if err := vfs.MkdirAll(m, "a/b", 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"a/b/1", "a/b/2"} {
@@ -23,7 +25,7 @@ func TestRemoveDir(t *testing.T) {
 		}
 	}
 	for range 2 { // the second time there is nothing left
-		if err := RemoveDir(m, "a/b"); err != nil {
+		if err := vfs.RemoveDir(m, "a/b"); err != nil {
 			t.Fatal(err)
 		}
 	}
