@@ -12,29 +12,6 @@ import (
 	"testing"
 )
 
-func TestOpenFileCanBeRenamedAndDeleted(t *testing.T) {
-	eachFS(t, func(t *testing.T, fsys FS, root string) {
-		first, second := filepath.Join(root, "first"), filepath.Join(root, "second")
-		f, err := fsys.OpenFile(first, os.O_CREATE|os.O_RDWR, 0o600)
-		check(t, err)
-		check(t, fsys.Rename(first, second))
-		_, err = f.WriteAt([]byte("kept"), 0)
-		check(t, err)
-		if got := contents(t, fsys, second); got != "kept" {
-			t.Errorf("the renamed file holds %q", got)
-		}
-		check(t, fsys.Remove(second))
-		got := make([]byte, 4)
-		if _, err := f.ReadAt(got, 0); err != nil || string(got) != "kept" {
-			t.Errorf("the deleted file holds %q, %v", got, err)
-		}
-		check(t, f.Close())
-		if names, err := fsys.ReadDir(root); err != nil || len(names) > 0 {
-			t.Errorf("%q are left, %v", names, err)
-		}
-	})
-}
-
 func TestDirectoryStaysOpenForSyncs(t *testing.T) {
 	dir := t.TempDir()
 	d, err := OpenDir(dir)

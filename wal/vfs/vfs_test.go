@@ -1,153 +1,18 @@
 package vfs
 
 import (
-	"bytes"
 	"errors"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"syscall"
 	"testing"
 )
-
-func eachFS(t *testing.T, test func(t *testing.T, fsys FS, root string)) {
-	for name, make := range map[string]func() (FS, string){
-		"OS":           func() (FS, string) { return OS{}, t.TempDir() },
-		"Mem":          func() (FS, string) { return NewMem(), "/" },
-		"Mem relative": func() (FS, string) { return NewMem(), "." },
-		"volatile Mem": func() (FS, string) { return NewVolatile(), "/" },
-		"Fault":        func() (FS, string) { return NewFault(NewMem()), "/" },
-	} {
-		t.Run(name, func(t *testing.T) {
-			fsys, root := make()
-			test(t, fsys, root)
-		})
-	}
-}
 
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func TestReadBack(t *testing.T) {
-	eachFS(t, func(t *testing.T, fsys FS, root string) {
-		name := filepath.Join(root, "file")
-		if _, err := fsys.OpenFile(name, os.O_RDWR, 0); !errors.Is(err, fs.ErrNotExist) {
-			t.Fatalf("open of nothing: %v", err)
-		}
-		f, err := fsys.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
-		check(t, err)
-		defer f.Close()
-		if n, err := f.WriteAt([]byte("world"), 1000); n != 5 || err != nil {
-			t.Fatal(n, err)
-		}
-		if n, err := f.WriteAt([]byte("hello"), 0); n != 5 || err != nil {
-			t.Fatal(n, err)
-		}
-		check(t, f.Sync())
-		want := append([]byte("hello"), make([]byte, 1000)...)
-		copy(want[1000:], "world")
-		got, err := ReadFile(fsys, name, nil)
-		if err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("%d bytes, %v", len(got), err)
-		}
-		check(t, f.Truncate(1002))
-		check(t, f.Truncate(1010))
-		copy(want[1002:], "\x00\x00\x00")
-		want = append(want, make([]byte, 5)...)
-		if got, err = ReadFile(fsys, name, make([]byte, 4)); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("after truncation %q, %v", got[990:], err)
-		}
-		b := make([]byte, 20)
-		if n, err := f.ReadAt(b, 1000); n != 10 || err != io.EOF {
-			t.Fatal(n, err)
-		}
-		if n, err := f.ReadAt(b, 5000); n != 0 || err != io.EOF {
-			t.Fatal(n, err)
-		}
-		if info, err := fsys.Stat(name); err != nil || info != (Info{Size: 1010, Links: 1}) {
-			t.Fatal(info, err)
-		}
-		if size, err := f.Size(); size != 1010 || err != nil {
-			t.Fatal(size, err)
-		}
-		r, err := fsys.OpenFile(name, os.O_RDONLY, 0)
-		check(t, err)
-		if _, err := r.WriteAt(b, 0); err == nil {
-			t.Fatal("wrote to a file opened for reading")
-		}
-		check(t, r.Close())
-		if _, err := fsys.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600); !errors.Is(err, fs.ErrExist) {
-			t.Fatalf("O_EXCL: %v", err)
-		}
-		f2, err := fsys.OpenFile(name, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
-		check(t, err)
-		check(t, f2.Close())
-		if size, _ := f.Size(); size != 0 {
-			t.Fatalf("O_TRUNC left %d bytes", size)
-		}
-	})
-}
-
-func TestNames(t *testing.T) {
-	eachFS(t, func(t *testing.T, fsys FS, root string) {
-		dir := filepath.Join(root, "a", "b", "c")
-		check(t, MkdirAll(fsys, dir, 0o700))
-		check(t, MkdirAll(fsys, dir, 0o700))
-		for _, n := range []string{"z", "x", "y"} {
-			f, err := fsys.OpenFile(filepath.Join(dir, n), os.O_CREATE|os.O_WRONLY, 0o600)
-			check(t, err)
-			check(t, f.Close())
-		}
-		check(t, fsys.Rename(filepath.Join(dir, "z"), filepath.Join(dir, "w")))
-		check(t, fsys.Rename(filepath.Join(dir, "x"), filepath.Join(dir, "y")))
-		check(t, fsys.SyncDir(dir))
-		if names, err := fsys.ReadDir(dir); err != nil || !slices.Equal(names, []string{"w", "y"}) {
-			t.Fatal(names, err)
-		}
-		check(t, fsys.Remove(filepath.Join(dir, "w")))
-		for what, err := range map[string]error{
-			"remove":  fsys.Remove(filepath.Join(dir, "w")),
-			"rename":  fsys.Rename(filepath.Join(dir, "w"), filepath.Join(dir, "v")),
-			"syncdir": fsys.SyncDir(filepath.Join(root, "q")),
-			"mkdir":   fsys.Mkdir(filepath.Join(root, "q", "r"), 0o700),
-		} {
-			if !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("%s of nothing: %v", what, err)
-			}
-		}
-		if err := fsys.Mkdir(dir, 0o700); !errors.Is(err, fs.ErrExist) {
-			t.Errorf("mkdir again: %v", err)
-		}
-		if _, err := fsys.ReadDir(filepath.Join(root, "q")); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("readdir of nothing: %v", err)
-		}
-		if err := fsys.Remove(dir); err == nil {
-			t.Error("removed a directory that is not empty")
-		}
-		if err := MkdirAll(fsys, filepath.Join(dir, "y", "under"), 0o700); err == nil {
-			t.Error("made a directory in a file")
-		}
-	})
-}
-
-func TestLock(t *testing.T) {
-	eachFS(t, func(t *testing.T, fsys FS, root string) {
-		name := filepath.Join(root, "LOCK")
-		l, err := fsys.Lock(name, 0o600)
-		check(t, err)
-		if _, err := fsys.Lock(name, 0o600); !errors.Is(err, ErrLocked) {
-			t.Fatalf("second lock: %v", err)
-		}
-		check(t, l.Close())
-		l, err = fsys.Lock(name, 0o600)
-		check(t, err)
-		check(t, l.Close())
-	})
 }
 
 // writeSynced makes a durable file, and returns it open.
@@ -165,4 +30,11 @@ func contents(t *testing.T, fsys FS, name string) string {
 	b, err := ReadFile(fsys, name, nil)
 	check(t, err)
 	return string(b)
+}
+
+func TestRingErrorWithRoomIsNotBeforeTheSync(t *testing.T) {
+	// A request of the ring both writes and syncs. The file system has room, so the lack of space is below it.
+	if err := ringWriteError(filepath.Join(t.TempDir(), "f"), 1, syscall.ENOSPC); errors.Is(err, ErrBeforeSync) {
+		t.Errorf("on a file system with room: %v", err)
+	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -262,10 +261,6 @@ func TestOverwriteTellsWriteFromSync(t *testing.T) {
 		if !errors.Is(err, syscall.ENOSPC) || errors.Is(err, vfs.ErrBeforeSync) != (op == OpWrite) {
 			t.Errorf("the %v fails: %v", op, err)
 		}
-	}
-	// A request of the ring does both. The file system has room, so the lack of space is below it.
-	if err := ringWriteError(filepath.Join(t.TempDir(), "f"), 1, syscall.ENOSPC); errors.Is(err, vfs.ErrBeforeSync) {
-		t.Errorf("on a file system with room: %v", err)
 	}
 }
 
