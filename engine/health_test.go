@@ -26,9 +26,9 @@ func TestHealthBeforeASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = r.Inspect(t.Context(), func(v *View) {
-		v.r.live.Loop.Member.Status().WantsSnapshot = true
-		defer func() { v.r.live.Loop.Member.Status().WantsSnapshot = false }()
-		if err := v.r.obstacle(v.r.live.Loop); !errors.Is(err, ErrNoState) || !strings.Contains(err.Error(), "waits for a snapshot") {
+		v.r.live.InsidesForTests().Member.Status().WantsSnapshot = true
+		defer func() { v.r.live.InsidesForTests().Member.Status().WantsSnapshot = false }()
+		if err := r.live.InsidesForTests().Obstacle(); !errors.Is(err, ErrNoState) || !strings.Contains(err.Error(), "waits for a snapshot") {
 			t.Errorf("a node that waits for a snapshot: %v", err)
 		}
 	})

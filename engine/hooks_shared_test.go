@@ -28,7 +28,7 @@ func (r *Raft) Uncommitted(ctx context.Context, peer NodeID) map[GroupID]Index {
 // Yielding returns what the loop would yield for, and whether it has ever yielded. It must run in
 // the loop.
 func (r *Raft) Yielding() (waiting host.Proposals, hasYielded bool) {
-	return r.live.Loop.Proposals(), !reflect.ValueOf(r.live.Loop.Runner.Yielder).IsZero()
+	return r.live.InsidesForTests().Proposals(), !reflect.ValueOf(r.live.InsidesForTests().Runner.Yielder).IsZero()
 }
 
 // ConfirmsRemoval reports whether this node would tell a former member that it was removed.

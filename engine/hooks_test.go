@@ -18,11 +18,11 @@ import (
 
 // What the tests in package engine_test see of a node beyond its exported API.
 
-func (r *Raft) Book() *identity.Metadata    { return r.live.Loop.Metadata }
+func (r *Raft) Book() *identity.Metadata    { return r.live.InsidesForTests().Metadata }
 func (r *Raft) Clock() *clock.Clock         { return r.live.Owner.Clock }
 func (r *Raft) Mailbox() *node.Mailbox      { return r.live.Box }
-func (r *Raft) Snapshots() *snapshots.Group { return r.live.Loop.Snapshots }
-func (r *Raft) Stages() node.Stages         { return r.live.Loop.Stages }
+func (r *Raft) Snapshots() *snapshots.Group { return r.live.InsidesForTests().Snapshots }
+func (r *Raft) Stages() node.Stages         { return *r.live.InsidesForTests().Stages }
 
 // InitializeUnasked initializes a node without asking its peers, as if they could not be reached or
 // were initialized at the same moment.

@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/engine/internal/space"
 	"github.com/millrace/millrace/engine/internal/storage"
 	"github.com/millrace/millrace/netio"
-	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
 )
 
@@ -268,34 +267,36 @@ func (r *Raft) Metrics() Metrics {
 
 // collect returns the current metrics. It runs in the loop.
 func (r *Raft) collect() Metrics {
-	l := r.live.Loop
-	core, now := l.Member.Core(), l.Now()
-	s, g := core.Status(), l.Member.Gauges(now)
-	waiting, dropped := r.live.Box.Packets()
+	now := r.live.Measure()
+	s, g := &now.Status, &now.Gauges
 	m := Metrics{
 		Office: Office{
-			Role: s.Role, Term: s.Vote.Leader.Term, Vote: s.Vote, Leader: l.Member.Leader().ID, Voter: s.Voter,
+			Role: s.Role, Term: s.Vote.Leader.Term, Vote: s.Vote, Leader: now.Leader, Voter: s.Voter,
 			Blocked: s.Blocked, Transferee: s.Transferee, Switches: s.Switches,
+			LeaderHeard: now.LeaderHeard, QuorumAge: now.QuorumAge, Established: s.Role == consensus.Leader && s.Established,
 		},
 		LogPointers: LogPointers{
-			Purged: s.Purged, Snapshot: s.Snapshot, Applied: l.Applier.Applied(), Commit: s.Commit,
+			Purged: s.Purged, Snapshot: s.Snapshot, Applied: now.Applied, Commit: s.Commit,
 			Flushed: s.Flushed, Last: s.LastLog,
 		},
 		Queues: Queues{
-			IntakeBytes: r.live.Intake.Bytes(), ReceiveBytes: waiting, UncommittedBytes: g.OpenBytes,
-			UnflushedBytes: g.UnflushedBytes, UnappliedBytes: g.OpenBytes + l.Applier.QueuedBytes(),
+			IntakeBytes: now.IntakeBytes, ReceiveBytes: now.ReceiveBytes, UncommittedBytes: g.OpenBytes,
+			UnflushedBytes: g.UnflushedBytes, UnappliedBytes: g.OpenBytes + now.QueuedBytes,
 			ForwardedBytes: g.ForwardedBytes, TakenBytes: g.TakenBytes,
 		},
 		Counts: Counts{
 			Elections: s.Elections, Frames: g.Frames, Entries: g.Entries, Reads: g.Reads, ColdReads: g.ColdReads,
-			Dropped: dropped, Untrusted: g.Untrusted, Malformed: g.Malformed, Disagreed: s.Disagreed,
+			Dropped: now.Dropped, Untrusted: g.Untrusted, Malformed: g.Malformed, Disagreed: s.Disagreed,
 			Agreed: g.Agreed,
 		},
-		Loop:       LoopCounts{Rounds: l.Rounds, Wakes: l.Wakes},
+		Loop:       LoopCounts{Rounds: now.Rounds, Wakes: now.Wakes},
 		Refused:    r.refusals(&g.Refusals),
 		Bounds:     r.cfg.bounds(),
-		Membership: l.SharedMembership(),
-		Snapshots:  snapshotMetrics(&s, l.Snapshots.State()),
+		Membership: now.Membership,
+		Absent:     now.Absent,
+		Diverged:   now.Diverged,
+		Withheld:   now.Withheld,
+		Snapshots:  snapshotMetrics(s, now.Snapshots),
 	}
 	line := r.live.Intake.Line()
 	m.Admission = Admission{
@@ -303,31 +304,20 @@ func (r *Raft) collect() Metrics {
 		Waiting: line.Calls + g.ForwardsWaiting, OldestWait: line.Oldest,
 		Delayed: line.Admitted, Delay: line.Waited, DeferredBytes: g.DeferredBytes,
 	}
-	m.LeaderHeard = m.Leader != 0 && core.HearsLeader(now)
-	if !m.LeaderHeard {
-		m.Absent = l.Member.Absent()
-	}
 	m.Snapshots.KeepIsSet = !r.cfg.hidden.KeepsForMembers
-	m.Levels.Node = l.Member.Level(r.cfg.NodeID)
-	own := l.Member.Versions()
-	m.RuleVersions = RuleVersions{Oldest: own.Oldest, Newest: own.Newest, Max: r.cfg.RuleVersionMax}
-	if !r.cfg.Witness {
-		m.RuleVersions.Needed = core.NeededVersion()
-	}
-	m.Diverged, m.Withheld = l.Member.Difference(), l.Applier.Verdict() != nil
-	if members := core.Membership(); members != nil {
-		m.Levels.Cluster, m.RuleVersions.Group = members.RequiredLevel(), members.RequiredVersion()
+	m.Levels = Levels{Node: now.Level, Cluster: now.ClusterLevel}
+	m.RuleVersions = RuleVersions{
+		Oldest: now.Versions.Oldest, Newest: now.Versions.Newest, Max: r.cfg.RuleVersionMax,
+		Group: now.GroupVersion, Needed: now.NeededVersion,
 	}
 	m.Lags = Lags{
 		UnflushedEntries: uint64(s.LastLog.Index - s.Flushed.Index),
 		UnappliedEntries: uint64(s.Commit - min(m.Applied, s.Commit)),
-		DiskWaits:        l.Member.DiskWaits(now),
+		DiskWaits:        now.DiskWaits,
 		ApplyWaits:       g.ApplyWaits,
 	}
-	if s.Role == consensus.Leader {
-		m.Established = s.Established
-		m.QuorumAge = max(0, time.Duration(now-core.QuorumAnswered()))
-		m.Peers = peerMetrics(l, now)
+	for i := range now.Peers {
+		m.Peers = append(m.Peers, peerMetrics(&now.Peers[i]))
 	}
 	if t, ok := r.live.Owner.Transport.(TransportCounter); ok {
 		stats := t.Stats()
@@ -340,17 +330,14 @@ func (r *Raft) collect() Metrics {
 	return m
 }
 
-func peerMetrics(l *live.Loop, now consensus.Instant) (peers []PeerMetrics) {
-	for _, p := range l.Member.Core().Peers(nil) {
-		applyBehind := p.Apply != consensus.ApplyCurrent
-		peers = append(peers, PeerMetrics{
-			Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next,
-			Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
-			InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
-			Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.Silent(now), Level: l.Member.Level(p.Node),
-		})
+func peerMetrics(p *live.MeasuredPeer) PeerMetrics {
+	applyBehind := p.Apply != consensus.ApplyCurrent
+	return PeerMetrics{
+		Node: p.Node, Voter: p.Voter, Match: p.Match, Next: p.Next,
+		Streaming: p.Streaming, CaughtUp: p.CaughtUp && !applyBehind,
+		InflightBytes: p.InflightBytes, WindowBytes: p.WindowBytes, Lost: p.Lost, Snapshot: p.Snapshot,
+		Outpaced: p.Outpaced, ApplyBehind: applyBehind, Silent: p.SilentFor, Level: p.Level,
 	}
-	return peers
 }
 
 // HostMetrics is a copy of a host's state, returned by [Host.Metrics]. Counts begin at [OpenHost].
@@ -575,55 +562,21 @@ func freeSpace(files *storage.Storage) FreeSpace {
 
 // View gives the callback of [Raft.Inspect] access to the node at one moment. It must not be used
 // after the function has returned.
-type View struct{ r *Raft }
+type View struct {
+	r      *Raft
+	paused *consensus.Core
+}
 
 // Inspect runs fn between two steps of the consensus core, and returns when fn has returned. The
 // whole node waits meanwhile, so fn must be short, must not block, and must not call the node. It
 // runs on the caller's goroutine, and may panic or call a test's FailNow. Errors, after which fn
 // doesn't run: the context's error; one that wraps [ErrStopped].
 func (r *Raft) Inspect(ctx context.Context, fn func(*View)) error {
-	if ctx.Err() != nil {
-		return pipeline.EndedWaiting(ctx, "the node to finish a step")
-	}
-	// The loop pauses while this goroutine runs fn. Deferred calls release it, so that neither a
-	// panic in fn nor a caller that gives up can block the loop forever.
-	handoff := make(chan struct{})
-	callerGone := make(chan struct{})
-	fnReturned := make(chan struct{})
-	defer close(callerGone)
-	pause := func(*live.Loop) {
-		select {
-		case handoff <- struct{}{}:
-			<-fnReturned
-		case <-callerGone:
-		}
-	}
-	if !r.live.AfterRound(pause) {
-		return r.live.StoppedErr()
-	}
-	select {
-	case <-handoff:
-		defer close(fnReturned)
-		r.inspect(fn)
-		return nil
-	case <-ctx.Done():
-		return pipeline.EndedWaiting(ctx, "the node to finish a step")
-	case <-r.live.Stopped:
-		return r.live.StoppedErr()
-	}
-}
-
-// inspect runs fn while the loop waits.
-func (r *Raft) inspect(fn func(*View)) {
-	v := &View{r}
-	began := time.Now()
-	defer func() {
-		v.r = nil
-		if took := time.Since(began); took > r.cfg.HeartbeatInterval {
-			r.live.Loop.Logs.API.Warn("an Inspect callback blocked the node", "waited", took)
-		}
-	}()
-	fn(v)
+	return r.live.Pause(ctx, func(core *consensus.Core) {
+		v := &View{r, core}
+		defer func() { *v = View{} }()
+		fn(v)
+	})
 }
 
 func (v *View) node() *Raft {
@@ -633,7 +586,10 @@ func (v *View) node() *Raft {
 	return v.r
 }
 
-func (v *View) core() *consensus.Core { return v.node().live.Loop.Member.Core() }
+func (v *View) core() *consensus.Core {
+	v.node()
+	return v.paused
+}
 
 // Metrics returns the node's metrics.
 func (v *View) Metrics() Metrics { return v.node().collect() }

@@ -81,12 +81,7 @@ func (r *Raft) currentMetrics(ctx context.Context) (*watch.Copy[Metrics], error)
 
 // watched returns the metrics for calls that wait for newer ones. It runs in the loop.
 func (r *Raft) watched() Metrics {
-	l := r.live.Loop
-	// If the state machine still has work, ask the applier to wake the loop when it advances.
-	// Otherwise the waiting calls would not see that change.
-	if l.Applier.Applied() < l.Member.Given() {
-		l.Applier.AwaitRoom()
-	}
+	r.live.RoundWhenApplied()
 	return r.collect()
 }
 

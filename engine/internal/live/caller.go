@@ -167,12 +167,12 @@ func (srv *Server) Await[T any](ctx context.Context, what string, reply <-chan T
 	}
 }
 
-// Ask returns what fn finds in the loop, after the next round. After an error, nothing has
+// ask returns what fn finds in the loop, after the next round. After an error, nothing has
 // happened.
-func (srv *Server) Ask[T any](ctx context.Context, fn func(*Loop) T) (T, error) {
+func (srv *Server) ask[T any](ctx context.Context, fn func(*loop) T) (T, error) {
 	reply := make(chan T, 1)
 	answer, err := srv.Await(ctx, "", reply, func() bool {
-		return srv.AfterRound(func(l *Loop) { reply <- fn(l) })
+		return srv.afterRound(func(l *loop) { reply <- fn(l) })
 	})
 	return answer, AsNotDone(err)
 }

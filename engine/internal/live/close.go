@@ -37,7 +37,7 @@ type closeWait struct {
 // awaitEnd returns once nothing of the node runs any more, and logs what it waits for if that takes
 // long. After Config.CloseTimeout, it tells the state machine to leave the rest of its work.
 func (srv *Server) awaitEnd() {
-	log, began := srv.Loop.Logs.API, time.Now()
+	log, began := srv.loop.Logs.API, time.Now()
 	overdue := time.NewTimer(srv.Config.CloseTimeout)
 	defer overdue.Stop()
 	for wait := closeLogAfter; ; wait *= 2 {
@@ -74,7 +74,7 @@ func (srv *Server) awaitEndUntil(logDue, overdue <-chan time.Time) (ended bool) 
 		case <-logDue:
 			return false
 		case <-overdue:
-			srv.Loop.Applier.Cut()
+			srv.loop.Applier.Cut()
 		}
 	}
 }

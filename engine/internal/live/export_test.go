@@ -1,4 +1,4 @@
-package engine
+package live
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 func TestExportEnds(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	f, err := (&endingFS{vfs.NewVolatile(), (&Raft{}).ending(ctx)}).OpenFile("/state", os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := (&endingFS{vfs.NewVolatile(), (&Server{}).ending(ctx)}).OpenFile("/state", os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		t.Fatal(err)
 	}

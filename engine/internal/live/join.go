@@ -46,7 +46,7 @@ func (o *Owner) forgetJoin(group codec.GroupID) error {
 }
 
 // newJoiner returns nil for a node without Config.Join, or one that belongs to a cluster.
-func (srv *Server) newJoiner(l *Loop) (*search.Joiner, error) {
+func (srv *Server) newJoiner(l *loop) (*search.Joiner, error) {
 	if len(srv.Config.Join.Entries) == 0 || l.Member.Core().Membership() != nil {
 		return nil, nil
 	}

@@ -31,7 +31,7 @@ func (srv *Server) ReadFrames(ctx context.Context, index codec.Index) (LogRead, 
 		if ctx.Err() != nil {
 			return LogRead{}, pipeline.EndedWaiting(ctx, "the log to be read")
 		}
-		if !srv.AfterRound(func(l *Loop) { l.readFrames(index, reply) }) {
+		if !srv.afterRound(func(l *loop) { l.readFrames(index, reply) }) {
 			return LogRead{}, srv.StoppedErr()
 		}
 		select {
@@ -49,7 +49,7 @@ func (srv *Server) ReadFrames(ctx context.Context, index codec.Index) (LogRead, 
 
 // readFrames answers one attempt of [Server.ReadFrames]. It runs in the loop, so it does not wait
 // for the disk: it returns the frames that are in memory, or else starts to read one.
-func (l *Loop) readFrames(index codec.Index, reply chan<- LogRead) {
+func (l *loop) readFrames(index codec.Index, reply chan<- LogRead) {
 	commit, purged := l.Member.Commit(), l.Member.Status().Purged.Index
 	switch {
 	case l.cfg.Witness:
@@ -87,7 +87,7 @@ func (l *Loop) readFrames(index codec.Index, reply chan<- LogRead) {
 		}
 		// Only the loop knows whether the log changed meanwhile. If the loop has ended, no answer
 		// is needed, since the caller also waits for the node to stop.
-		l.srv.AfterRound(func(l *Loop) {
+		l.srv.afterRound(func(l *loop) {
 			changed := l.Member.Truncations() != before || index <= l.Member.Status().Purged.Index
 			reply <- LogRead{Err: err, again: changed}
 		})
@@ -97,7 +97,7 @@ func (l *Loop) readFrames(index codec.Index, reply chan<- LogRead) {
 // watchedLog is the log as the member sees it.
 type watchedLog struct {
 	contract.GroupLog
-	l *Loop
+	l *loop
 	// copies is set if the log is known to keep no pointer to a [codec.LogWrite] after Submit.
 	copies bool
 	// trimmer and releaser are the log, if it has those methods.
@@ -137,7 +137,7 @@ func (w *watchedLog) Release(upTo codec.Index) {
 	}
 }
 
-func watchLog(log contract.GroupLog, l *Loop) *watchedLog {
+func watchLog(log contract.GroupLog, l *loop) *watchedLog {
 	w := &watchedLog{GroupLog: log, l: l}
 	w.trimmer, _ = log.(optional.Trimmer)
 	w.releaser, _ = log.(optional.Releaser)
@@ -149,7 +149,7 @@ func watchLog(log contract.GroupLog, l *Loop) *watchedLog {
 }
 
 // timed returns the function for the log to call once a write is durable, nil for most writes.
-func (l *Loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
+func (l *loop) timed(w *codec.LogWrite) func(written, durable time.Time) {
 	if w.Frame.IsZero() {
 		return nil
 	}

@@ -27,7 +27,7 @@ func (srv *Server) LogCall(call string, err error, args ...any) error {
 	case err != nil:
 		msg = "call failed"
 	}
-	srv.Loop.Logs.API.Log(context.Background(), level, msg, append([]any{"call", call, "error", err}, args...)...)
+	srv.loop.Logs.API.Log(context.Background(), level, msg, append([]any{"call", call, "error", err}, args...)...)
 	return err
 }
 
@@ -46,7 +46,7 @@ func isRoutine(err error) bool {
 }
 
 // logOpen logs the start of the node, with its identity and the extent of its log.
-func (l *Loop) logOpen() {
+func (l *loop) logOpen() {
 	s, cfg := l.Member.Core().Status(), l.cfg
 	first := s.Purged.Index + 1
 	if s.LastLog.Index < first {
@@ -71,7 +71,7 @@ func (l *Loop) logOpen() {
 }
 
 // logClosed logs the end of the node.
-func (l *Loop) logClosed() {
+func (l *loop) logClosed() {
 	if err := l.srv.logErr; err != nil {
 		l.Logs.API.Error("node is closed, but the end of its log may not be on disk", "error", err)
 		return
@@ -80,7 +80,7 @@ func (l *Loop) logClosed() {
 }
 
 // report passes on a notice: first its event, and then its line.
-func (l *Loop) report(n *event.Notice) {
+func (l *loop) report(n *event.Notice) {
 	if failed, ok := n.Event.(contract.NodeFailed); ok {
 		// The event and the answers to waiting calls follow in this round. Their receivers may ask
 		// Raft.Err at once, or exit, so neither the cause nor its line can wait.
@@ -106,10 +106,10 @@ func (l *Loop) report(n *event.Notice) {
 }
 
 // emit passes an event to the program's event streams.
-func (l *Loop) emit(e contract.Event) { l.srv.Events.Publish(e) }
+func (l *loop) emit(e contract.Event) { l.srv.Events.Publish(e) }
 
 // logMembership logs a membership that this node uses from now on.
-func (l *Loop) logMembership(m *codec.Membership, at codec.LogID) {
+func (l *loop) logMembership(m *codec.Membership, at codec.LogID) {
 	msg := "membership"
 	if m.Transient {
 		msg = "joint membership, which the next one will replace"
@@ -118,7 +118,7 @@ func (l *Loop) logMembership(m *codec.Membership, at codec.LogID) {
 }
 
 // logFailure logs the error that stops the node.
-func (l *Loop) logFailure(err error) {
+func (l *loop) logFailure(err error) {
 	log := l.Logs.Consensus
 	switch {
 	case errors.As(err, new(*contract.StateMachineError)), errors.As(err, new(*contract.RuleVersionError)):

@@ -16,13 +16,13 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Loop is the event loop of one replica, like the Ready loop around etcd/raft. It passes the time
+// loop is the event loop of one replica, like the Ready loop around etcd/raft. It passes the time
 // and pending events to the replica, and carries out the resulting work.
 //
 // Owner: the goroutine of its [node.Runner], or on a host the worker whose turn it is. Other
 // goroutines reach it through the mailbox and the Intake, and read what it publishes in the
 // [Server].
-type Loop struct {
+type loop struct {
 	node.Life
 	srv       *Server
 	cfg       *Config
@@ -54,7 +54,7 @@ type Loop struct {
 
 // Round implements [host.Member]. It processes everything that waits, so batches grow with the
 // load.
-func (l *Loop) Round(out *host.Outbox) {
+func (l *loop) Round(out *host.Outbox) {
 	l.box.Wake()
 	l.out = out
 	l.Rounds++
@@ -95,18 +95,18 @@ func (l *Loop) Round(out *host.Outbox) {
 	l.out = nil
 }
 
-// AfterRound runs fn in the loop, after the next round. Callers must not wait for it once the node
+// afterRound runs fn in the loop, after the next round. Callers must not wait for it once the node
 // has ended.
-func (srv *Server) AfterRound(fn func(*Loop)) bool {
+func (srv *Server) afterRound(fn func(*loop)) bool {
 	return srv.Box.RunAfterRound(func() {
-		if !srv.Loop.Member.Ended() {
-			fn(srv.Loop)
+		if !srv.loop.Member.Ended() {
+			fn(srv.loop)
 		}
 	})
 }
 
 // noteClosing stores what Close waits for.
-func (l *Loop) noteClosing(c *replica.Closing) {
+func (l *loop) noteClosing(c *replica.Closing) {
 	wait := &closeWait{what: "accepted proposals to complete", bounded: true}
 	if c.Successor != 0 {
 		wait = &closeWait{what: "the peer to take over the leadership", peer: c.Successor, bounded: true}
@@ -116,7 +116,7 @@ func (l *Loop) noteClosing(c *replica.Closing) {
 
 // carryOut reports the round's events, responds to callers, and then sends the messages. Those go
 // last so that local callers never see an older leader or lease than the peers do.
-func (l *Loop) carryOut() {
+func (l *loop) carryOut() {
 	w := &l.work
 	for i := range w.Notices {
 		l.report(&w.Notices[i])
@@ -141,21 +141,21 @@ func (l *Loop) carryOut() {
 }
 
 // Now returns the time by the member's clock. Any goroutine may call it.
-func (l *Loop) Now() consensus.Instant { return l.time.Now() }
+func (l *loop) Now() consensus.Instant { return l.time.Now() }
 
 // Stepped implements [replica.Observer].
-func (l *Loop) Stepped(*consensus.Input, *consensus.Output) { l.publishLease(l.Member.Status()) }
+func (l *loop) Stepped(*consensus.Input, *consensus.Output) { l.publishLease(l.Member.Status()) }
 
 // Proposed implements [replica.Observer].
-func (l *Loop) Proposed(meta codec.FrameMeta, traces pipeline.Traces) {
+func (l *loop) Proposed(meta codec.FrameMeta, traces pipeline.Traces) {
 	l.Stages.Submitted(meta, traces)
 }
 
 // Committed implements [replica.Observer].
-func (l *Loop) Committed(index codec.Index) { l.Stages.Committed(index) }
+func (l *loop) Committed(index codec.Index) { l.Stages.Committed(index) }
 
 // Forwarded implements [replica.Observer].
-func (l *Loop) Forwarded(
+func (l *loop) Forwarded(
 	parent contract.TraceParent, state string, bytes int,
 ) (observe func(contract.StageTime), end func(codec.LogID, error)) {
 	if l.cfg.Trace == nil {
@@ -168,7 +168,7 @@ func (l *Loop) Forwarded(
 
 // publishLease publishes the commit index and then the lease's expiry. In that order, a reader that
 // sees the lease also sees the index that must be applied before it reads.
-func (l *Loop) publishLease(s *consensus.Status) {
+func (l *loop) publishLease(s *consensus.Status) {
 	if !l.cfg.LeaseReads {
 		return
 	}
@@ -188,7 +188,7 @@ type Status struct {
 }
 
 // publish publishes what the member knows now. The member calls it after each change.
-func (l *Loop) publish(known *replica.PublishedStatus) {
+func (l *loop) publish(known *replica.PublishedStatus) {
 	now := &Status{*known, make(chan struct{})}
 	before := l.srv.status.Swap(now)
 	if now.Membership != nil {
@@ -206,7 +206,7 @@ func (l *Loop) publish(known *replica.PublishedStatus) {
 
 // reportMembershipChange logs a new membership, and emits an event for it and for its commit.
 // before is nil for the first status.
-func (l *Loop) reportMembershipChange(before, now *Status) {
+func (l *loop) reportMembershipChange(before, now *Status) {
 	isNew := before == nil || before.MemberAt != now.MemberAt
 	if isNew {
 		l.logMembership(now.Membership, now.MemberAt)
@@ -221,7 +221,7 @@ func (l *Loop) reportMembershipChange(before, now *Status) {
 }
 
 // Proposals implements [host.Callers].
-func (l *Loop) Proposals() host.Proposals {
+func (l *loop) Proposals() host.Proposals {
 	leads := l.Member.Status().Role == consensus.Leader
 	forwarded := 0
 	if l.Member.ForwardsForMany() {
@@ -239,10 +239,10 @@ func (l *Loop) Proposals() host.Proposals {
 }
 
 // Calls implements [host.Callers].
-func (l *Loop) Calls() int { return l.intake.Calls() + l.box.Requests() }
+func (l *loop) Calls() int { return l.intake.Calls() + l.box.Requests() }
 
 // Next implements [host.Member].
-func (l *Loop) Next() host.Next {
+func (l *loop) Next() host.Next {
 	s := l.Member.Status()
 	rests := s.Commit == s.LastLog.Index && l.intake.Bytes() == 0
 	if rests {
@@ -264,17 +264,17 @@ func (l *Loop) Next() host.Next {
 const restAfter = 8
 
 // Sleep implements [host.Member].
-func (l *Loop) Sleep() bool {
+func (l *loop) Sleep() bool {
 	l.Wakes++
 	return l.box.Sleep(l.Member.Flushed(), l.work.Idle)
 }
 
 // End implements [host.Member]. Shutting down waits for the disk, which a host's worker must not.
 // Goroutine: shuts down a member of a host; awaited by the member's Close.
-func (l *Loop) End() { go l.shutdown() }
+func (l *loop) End() { go l.shutdown() }
 
 // SharedMembership returns a copy of the effective membership that all metrics share.
-func (l *Loop) SharedMembership() contract.EffectiveMembership {
+func (l *loop) SharedMembership() contract.EffectiveMembership {
 	now := l.srv.Status()
 	if now.MemberAt != l.members.LogID || now.Committed != l.members.Committed {
 		l.members = l.srv.Membership()

@@ -16,7 +16,7 @@ func TestLoopCountsLocalAndForwardedCalls(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &Loop{intake: intake, box: node.NewMailbox(func() {}, 0, nil)}
+	l := &loop{intake: intake, box: node.NewMailbox(func() {}, 0, nil)}
 	if err := intake.SubmitAsync(context.Background(), &pipeline.Proposal{}, func(contract.Result, error) {}); err != nil {
 		t.Fatal(err)
 	}

@@ -196,7 +196,7 @@ func (srv *Server) reportRefused(p replica.RefusedPeer) {
 // watchedTransport is the transport as the member sees it.
 type watchedTransport struct {
 	contract.Transport
-	l *Loop
+	l *loop
 }
 
 // Connected reports whether the transport has a connection to a peer, or true if it can't tell.

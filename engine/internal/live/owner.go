@@ -165,7 +165,7 @@ type leading struct {
 }
 
 func (srv *Server) leading(ctx context.Context) (leading, error) {
-	return srv.Ask(ctx, func(l *Loop) leading {
+	return srv.ask(ctx, func(l *loop) leading {
 		s := l.Member.Core().Status()
 		now := leading{at: l.Now(), commit: s.Commit, last: s.LastLog.Index, members: srv.Status().Membership}
 		if s.Role == consensus.Leader {
@@ -193,7 +193,7 @@ type Seat struct {
 	// connect starts that transport with the member's link.
 	connect func(codec.Link) error
 	// drive returns two functions: call wakes the member for a round, and start begins its rounds.
-	drive func(*Loop) (call, start func())
+	drive func(*loop) (call, start func())
 	// leave is called when the member has left the protocol.
 	leave func()
 	// rejoined is the event for a member that returns after a repair, otherwise nil.
@@ -211,7 +211,7 @@ func (o *Owner) loneSeat() Seat {
 	return Seat{
 		Owner: o, Group: LoneGroup, Transport: o.Transport,
 		connect: func(l codec.Link) error { return o.Transport.Start(o.Link(l)) },
-		drive: func(l *Loop) (call, start func()) {
+		drive: func(l *loop) (call, start func()) {
 			l.Runner = node.NewRunner(l, o.now)
 			return l.Runner.Call, func() {
 				// Goroutine: the group's loop; ended and awaited by Close.

@@ -44,11 +44,11 @@ type selfCall struct {
 	err error
 }
 
-func (l *Loop) position() position { return position{l.Applier.Applied(), l.Applier.ApplyTime()} }
+func (l *loop) position() position { return position{l.Applier.Applied(), l.Applier.ApplyTime()} }
 
 // watchSelfCalls is called in a round once lookAt has come. A member whose state machine is behind
 // has rounds at short intervals.
-func (l *Loop) watchSelfCalls() {
+func (l *loop) watchSelfCalls() {
 	w, at := &l.selfCalls, l.position()
 	if at != w.stoodAt || l.Applier.QueuedBytes() == 0 || l.cfg.Idle {
 		w.stoodAt, w.stood = at, 0
@@ -61,7 +61,7 @@ func (l *Loop) watchSelfCalls() {
 	w.stood = min(2*w.stood, selfCallLookMax)
 }
 
-func (l *Loop) findSelfCall(at position) {
+func (l *loop) findSelfCall(at position) {
 	for _, stack := range callingAppliers() {
 		if !hasFrame(stack, applierFrames, l.Applier) || !hasFrame(stack, engineFrames, l.srv) {
 			continue
@@ -75,7 +75,7 @@ func (l *Loop) findSelfCall(at position) {
 
 // SelfCall returns an error while the applier's goroutine is known to wait in a call of this node.
 func (srv *Server) SelfCall() error {
-	l := srv.Loop
+	l := srv.loop
 	if found := l.selfCalls.found.Load(); found != nil && found.at == l.position() {
 		return found.err
 	}

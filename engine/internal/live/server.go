@@ -29,7 +29,7 @@ type Server struct {
 	joiner *search.Joiner
 	Intake *pipeline.Intake
 	Box    *node.Mailbox
-	Loop   *Loop
+	loop   *loop
 
 	// WasRemoved is set if the group was removed from this host at some time.
 	WasRemoved bool

@@ -14,7 +14,7 @@ import (
 )
 
 // outside connects the group's snapshots to the node. jobs counts the goroutines that it starts.
-func (l *Loop) outside(jobs *sync.WaitGroup) snapshots.Env {
+func (l *loop) outside(jobs *sync.WaitGroup) snapshots.Env {
 	return snapshots.Env{
 		Send: func(packets []codec.Packet) { l.transport.Send(codec.LaneSnapshot, packets) },
 		// Goroutine: writes, verifies or removes a snapshot; awaited by Close.
@@ -105,8 +105,16 @@ func (srv *Server) TakeSnapshot(ctx context.Context, full bool) (snapshot.Info, 
 	got, err := srv.Await(ctx, "a snapshot to be taken", reply, func() bool {
 		return srv.Box.RunInRound(func() {
 			left := func() bool { return ctx.Err() != nil }
-			srv.Loop.Snapshots.AskUntil(left, full, func(info snapshot.Info, err error) { reply <- answer{info, err} })
+			srv.loop.Snapshots.AskUntil(left, full, func(info snapshot.Info, err error) { reply <- answer{info, err} })
 		})
 	})
 	return got.info, cmp.Or(err, got.err)
+}
+
+// MakeRoom frees disk space, and reports whether there is enough now.
+func (srv *Server) MakeRoom(ctx context.Context) (enough bool, err error) {
+	reply := make(chan bool, 1)
+	return srv.Await(ctx, "space to be freed", reply, func() bool {
+		return srv.Box.RunInRound(func() { srv.loop.Snapshots.MakeRoom(func(enough bool) { reply <- enough }) })
+	})
 }
