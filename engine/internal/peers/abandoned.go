@@ -19,7 +19,7 @@ func (t *Table) abandoned(p *peer) bool {
 		return true
 	}
 	excludes := t.core.ExcludesCommitted
-	return excludes(at) || excludes(p.hello.newestEnd) || excludes(p.hello.otherCommitted)
+	return excludes(at) || excludes(p.turn.newestEnd) || excludes(p.report.otherCommitted)
 }
 
 // askIfAbandoned sends the last committed entry to the peers with longer logs, since the end of
@@ -34,7 +34,7 @@ func (t *Table) askIfAbandoned() {
 	t.disk.compareAt = now.Add(t.cfg.HeartbeatInterval)
 	entry := t.lastCommitted()
 	for _, p := range t.peers {
-		isLonger := codec.MaxLogID(p.hello.logEnd, p.hello.committed).Compare(floor.Last) > 0
+		isLonger := codec.MaxLogID(p.report.logEnd, p.report.committed).Compare(floor.Last) > 0
 		if isLonger && !t.abandoned(p) {
 			// A witness has no digests, and only a digest shows other entries under the same log
 			// ID.

@@ -119,5 +119,6 @@
 //   - table.go: the table, and what it knows about a peer; admit.go: the gate for all packets;
 //     conflict.go: rejected peers
 //   - the file of each rule, as named above
+//   - invariants.go: what holds after every round, as the simulator checks it
 //   - epoch.go and history.go: the arithmetic of epochs and digests
 package peers

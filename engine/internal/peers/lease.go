@@ -32,27 +32,34 @@ type leaseState struct {
 	duration time.Duration
 }
 
-// sendLeaseTerms sends a member this leader's terms, unless it has answered them.
-func (t *Table) sendLeaseTerms(p *peer) {
-	l, leadership := &p.lease, t.core.Vote().Leader
+// leases is rule 12. It sees only the [leaseState] of a peer.
+type leases struct {
+	cfg    *consensus.Config
+	member Member
+	core   *consensus.Core
+	tokens uint64 // counts the terms that this node has offered
+}
+
+// sendTerms sends a member this leader's terms, unless it has answered them.
+func (r *leases) sendTerms(id codec.NodeID, l *leaseState) {
+	leadership := r.core.Vote().Leader
 	if l.agreed && l.offered == leadership {
 		return
 	}
 	if l.offered != leadership {
-		t.tokens++
+		r.tokens++
 		l.offered = leadership
-		l.token = mix(t.cfg.Life + t.tokens)
+		l.token = mix(r.cfg.Life + r.tokens)
 		l.agreed = false
 	}
 	terms := control.LeaseTerms{Leader: leadership, Token: l.token}
-	if t.cfg.LeaseReads {
-		terms.Duration = t.cfg.ElectionTimeoutMin
+	if r.cfg.LeaseReads {
+		terms.Duration = r.cfg.ElectionTimeoutMin
 	}
-	t.member.SendControl(p.id, terms)
+	r.member.SendControl(id, terms)
 }
 
-func (t *Table) handleLeaseTerms(p *peer, m control.LeaseTerms) {
-	l := &p.lease
+func (r *leases) handleTerms(id codec.NodeID, l *leaseState, m control.LeaseTerms) {
 	order := m.Leader.Compare(l.told)
 	if order < 0 {
 		return
@@ -63,30 +70,29 @@ func (t *Table) handleLeaseTerms(p *peer, m control.LeaseTerms) {
 	l.duration = max(l.duration, m.Duration)
 	// This node may help to elect another leader after its own timeout, so it can't keep a longer
 	// lease.
-	kept := m.Duration <= t.cfg.ElectionTimeoutMin
-	t.member.SendControl(p.id, control.LeaseAck{Leader: m.Leader, Token: m.Token, Kept: kept})
+	kept := m.Duration <= r.cfg.ElectionTimeoutMin
+	r.member.SendControl(id, control.LeaseAck{Leader: m.Leader, Token: m.Token, Kept: kept})
 }
 
-func (t *Table) handleLeaseAck(p *peer, m control.LeaseAck) {
-	l := &p.lease
+func (r *leases) handleAck(id codec.NodeID, l *leaseState, m control.LeaseAck) {
 	// A late answer may be for an earlier leadership, or for terms that were withdrawn. The peer
 	// may have restarted with other timeouts since.
-	if m.Leader != t.core.Vote().Leader || m.Leader != l.offered || m.Token != l.token {
+	if m.Leader != r.core.Vote().Leader || m.Leader != l.offered || m.Token != l.token {
 		return
 	}
 	l.agreed = true
-	if t.cfg.LeaseReads {
-		t.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: p.id, Lease: m.Kept})
+	if r.cfg.LeaseReads {
+		r.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: id, Lease: m.Kept})
 	}
 }
 
-// withdrawLeaseTerms stops counting on a peer whose connection broke. It may come back with other
+// withdrawTerms stops counting on a peer whose connection broke. It may come back with other
 // timeouts.
-func (t *Table) withdrawLeaseTerms(p *peer) {
-	counted := p.lease.agreed && t.cfg.LeaseReads
-	p.lease.offered, p.lease.agreed = codec.LeaderID{}, false
+func (r *leases) withdrawTerms(id codec.NodeID, l *leaseState) {
+	counted := l.agreed && r.cfg.LeaseReads
+	l.offered, l.agreed = codec.LeaderID{}, false
 	if counted {
-		t.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: p.id})
+		r.member.Step(consensus.Input{Kind: consensus.InputLeaseKeeper, Peer: id})
 	}
 }
 

@@ -25,7 +25,7 @@ func (t *Table) votersInForce() (ids []codec.NodeID) {
 
 // laterVoters returns the voters that a peer has named, while this log lacks their membership.
 func (t *Table) laterVoters(p *peer) []codec.NodeID {
-	h := &p.hello
+	h := &p.report
 	if len(h.voters) == 0 || h.membership.Compare(t.member.Status().LastLog) <= 0 || t.abandoned(p) {
 		return nil
 	}

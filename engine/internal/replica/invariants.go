@@ -1,6 +1,10 @@
 package replica
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/millrace/millrace/engine/internal/peers"
+)
 
 // checkInvariants panics if a round left a count that contradicts the counted items. A wrong count
 // would otherwise show much later, as a limit that never frees up or a Close that waits in vain.
@@ -26,6 +30,9 @@ func (r *Replica) checkInvariants() {
 	}
 	r.checkCostly()
 }
+
+// CheckPeers checks the invariants of the table of peers. The simulator calls it after each round.
+func (r *Replica) CheckPeers(c *peers.Checker) error { return c.Check(r.table) }
 
 // plausible reports whether bytes can be the total size of the items, each of at least one byte.
 func plausible(bytes, items int) bool { return bytes >= items && (items > 0 || bytes == 0) }

@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/engine/consensus"
 	shared "github.com/millrace/millrace/engine/internal/host"
 	lifecycle "github.com/millrace/millrace/engine/internal/node"
+	"github.com/millrace/millrace/engine/internal/peers"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/pipeline"
 	"github.com/millrace/millrace/wal"
@@ -122,6 +123,7 @@ func (d *driver) Starting(step lifecycle.StartStep, found *lifecycle.Found) erro
 		n.now = n.clock.local(n.s.now)
 	case lifecycle.CheckData:
 		n.member, n.core = n.current.Member, n.current.Member.Core()
+		n.table = peers.Checker{}
 		n.in, n.out = n.member.Newest()
 	}
 	return nil

@@ -104,6 +104,7 @@ type assembly struct {
 	tap       tap
 	metadata  *identity.Metadata
 	member    *replica.Replica
+	table     peers.Checker   // of this life
 	core      *consensus.Core // the member's core, for inspection
 	applier   *pipeline.Applier
 	intake    *pipeline.Intake
@@ -257,6 +258,9 @@ func (n *node) take(inbox *replica.Inbox) {
 	if err := n.member.Failure(); err != nil {
 		n.fail(err)
 		return
+	}
+	if err := n.member.CheckPeers(&n.table); err != nil {
+		n.s.violate("the table of node %d breaks an invariant: %v", n.id, err)
 	}
 	n.applyLater()
 	if !n.fromEarlierCluster {
