@@ -11,12 +11,12 @@ import (
 // outcomeFile is where [Exit] leaves the outcome, in the working directory of its process.
 const outcomeFile = "outcome.json"
 
-// BuildTest builds the tests of a package, or of a list of files, with an [Overlay]. It returns the
-// path of the program.
+// BuildTest builds the tests of a package, or of a list of files, with an [Overlay] and the build tag
+// release. It returns the path of the program.
 func BuildTest(t *testing.T, checkout, overlay string, targets ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "test.exe") // Windows needs the suffix
-	args := []string{"test", "-c", "-vet=off", "-ldflags=-w", "-overlay", overlay, "-o", program}
+	args := []string{"test", "-c", "-vet=off", "-tags=release", "-ldflags=-w", "-overlay", overlay, "-o", program}
 	Command(t, checkout, nil, "go", append(args, targets...)...)
 	return program
 }

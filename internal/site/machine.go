@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/wal"
-	"github.com/millrace/millrace/wal/vfs/vfstest"
 )
 
 // Machine runs one node or one host at a time. Its disk outlives them, so to restart a node, close
@@ -80,24 +79,6 @@ func (m *Machine) Close() error {
 	}
 	m.running = nil
 	return running.Close()
-}
-
-// CutPower ends the node or host, and treats the data that it has not synced as the crash says. It
-// needs [Disk.UseMemory]. Unlike after a real power cut, the peers' connections are reset at once.
-// The link works afterwards, even if it was cut before.
-func (m *Machine) CutPower(crash vfstest.Crash) {
-	m.site.t.Helper()
-	files := m.Disk.mount()
-	if files.memory == nil {
-		m.site.t.Fatalf("machine %d has real files; call Disk.UseMemory before its first start", m.ID)
-	}
-	m.Link.Cut()
-	files.isOff.Store(true)
-	m.Disk.UseMemory(files.memory.Crash(crash))
-	m.Disk.Resume()
-	// This only ends the goroutines, which no longer reach a disk or a peer. Their syncs fail.
-	_ = m.Close()
-	m.Link.Heal()
 }
 
 // Plug moves a configuration's Listen to the machine's link, for one start of a node.

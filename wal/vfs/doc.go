@@ -51,5 +51,5 @@
 // vfs.go has the interface. os.go, owned.go, heir.go, direct.go, advice_linux.go,
 // reread_linux.go, lock_unix.go and space_unix.go are the real file system, with os_windows.go,
 // lock_windows.go and space_windows.go for Windows. syncer.go with ring_linux.go and
-// seccomp_linux.go syncs its files. mem.go, crash.go, rot.go and fault.go are for tests.
+// seccomp_linux.go syncs its files. mem.go has the files in memory.
 package vfs
