@@ -14,7 +14,8 @@ const partsInFlightMax = 32
 
 // PartStream proposes the parts of something large in order, with several in flight, since each
 // would otherwise cost a round trip. Its window grows while that does not delay the parts, so other
-// writes don't wait behind a queue of them. After an error, later parts may have been appended.
+// writes don't wait behind a queue of them. The window for bulk writes is too wide for that: with a
+// fixed 4 to 32 parts, other writes took two to eight times as long. After an error, later parts may have been appended.
 type PartStream struct {
 	srv *Server
 	// flying has the parts without an outcome, oldest first.
