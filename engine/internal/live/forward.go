@@ -118,7 +118,7 @@ func (s *sending) release()       { s.state.CompareAndSwap(maybeSent, notSent) }
 func (s *sending) withdraw() bool { return s.state.CompareAndSwap(notSent, withdrawn) }
 
 // awaitForward waits for the response, the end of ctx, or the timeout. It does not select on
-// r.stopped, since all callers would contend for that channel's lock. A stopping node responds to
+// srv.Stopped, since all callers would contend for that channel's lock. A stopping node responds to
 // every forwarded call instead.
 func (srv *Server) awaitForward(ctx context.Context, c *forwardCall, timeout <-chan time.Time) (contract.Result, error) {
 	select {

@@ -34,7 +34,7 @@ func (on *Hosted) IsFirstOfType(value any) bool {
 	return !known
 }
 
-// end closes r.done, and makes the host forget the member, so that its group can be opened again.
+// end closes srv.Done, and makes the host forget the member, so that its group can be opened again.
 func (on *Hosted) end(srv *Server) {
 	if on == nil {
 		close(srv.Done)
