@@ -16,13 +16,14 @@ func TestQuota(t *testing.T) {
 		files          map[string]string
 		want           float64
 	}{
-		"no cgroups":     {"", "", nil, 0},
-		"no limit":       {version2, "0::/a\n", map[string]string{"cg/a/cpu.max": "max 100000\n", "cg/b/cpu.max": "1000 100000\n"}, 0},
-		"an ancestor's":  {version2, "0::/a/b\n", map[string]string{"cg/a/b/cpu.max": "400000 100000\n", "cg/a/cpu.max": "150000 100000\n"}, 1.5},
-		"a container's":  {version2, "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
-		"a namespace's":  {"30 25 0:26 /.. /cg rw - cgroup2 cgroup2 rw\n", "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
-		"version 1":      {version1, "3:cpuset:/\n2:cpu,cpuacct:/docker/1/a\n", map[string]string{"cg/cpu/a/cpu.cfs_quota_us": "200000\n", "cg/cpu/a/cpu.cfs_period_us": "100000\n"}, 2},
-		"version 1, off": {version1, "2:cpu,cpuacct:/docker/1\n", map[string]string{"cg/cpu/cpu.cfs_quota_us": "-1\n", "cg/cpu/cpu.cfs_period_us": "100000\n"}, 0},
+		"no cgroups":          {"", "", nil, 0},
+		"no limit":            {version2, "0::/a\n", map[string]string{"cg/a/cpu.max": "max 100000\n", "cg/b/cpu.max": "1000 100000\n"}, 0},
+		"an ancestor's":       {version2, "0::/a/b\n", map[string]string{"cg/a/b/cpu.max": "400000 100000\n", "cg/a/cpu.max": "150000 100000\n"}, 1.5},
+		"a container's":       {version2, "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
+		"a namespace's":       {"30 25 0:26 /.. /cg rw - cgroup2 cgroup2 rw\n", "0::/\n", map[string]string{"cg/cpu.max": "50000 100000\n"}, 0.5},
+		"a space in the path": {`30 25 0:26 / /c\040g rw - cgroup2 cgroup2 rw`, "0::/\n", map[string]string{"c g/cpu.max": "50000 100000\n"}, 0.5},
+		"version 1":           {version1, "3:cpuset:/\n2:cpu,cpuacct:/docker/1/a\n", map[string]string{"cg/cpu/a/cpu.cfs_quota_us": "200000\n", "cg/cpu/a/cpu.cfs_period_us": "100000\n"}, 2},
+		"version 1, off":      {version1, "2:cpu,cpuacct:/docker/1\n", map[string]string{"cg/cpu/cpu.cfs_quota_us": "-1\n", "cg/cpu/cpu.cfs_period_us": "100000\n"}, 0},
 	} {
 		root := fstest.MapFS{"proc/self/mountinfo": {Data: []byte(c.mounts)}, "proc/self/cgroup": {Data: []byte(c.groups)}}
 		for file, text := range c.files {

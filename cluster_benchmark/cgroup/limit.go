@@ -54,19 +54,14 @@ type directory struct{ group, path string }
 // controllers is "" in version 2.
 func directories(root fs.FS, controllers, group string) (all []directory) {
 	hasCPU := func(list string) bool { return slices.Contains(strings.Split(list, ","), "cpu") }
-	for mount := range strings.Lines(text(root, "proc/self/mountinfo")) {
-		before, after, _ := strings.Cut(mount, " - ")
-		place, system := strings.Fields(before), strings.Fields(after)
-		if len(place) < 5 || len(system) < 3 {
-			continue
-		}
-		version2 := system[0] == "cgroup2" && controllers == ""
-		version1 := system[0] == "cgroup" && hasCPU(system[2]) && hasCPU(controllers)
+	for _, mount := range mounts(text(root, "proc/self/mountinfo")) {
+		version2 := mount.FSType == "cgroup2" && controllers == ""
+		version1 := mount.FSType == "cgroup" && hasCPU(mount.VFSOptions) && hasCPU(controllers)
 		if !version1 && !version2 {
 			continue
 		}
 		// In a container, the mount may begin at the container's own cgroup.
-		top, point := place[3], strings.TrimPrefix(place[4], "/")
+		top, point := mount.Root, strings.TrimPrefix(mount.Mountpoint, "/")
 		if path.Base(top) == ".." {
 			// The mount begins at an ancestor outside this cgroup namespace, and the way down is
 			// hidden.

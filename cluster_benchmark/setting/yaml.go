@@ -2,19 +2,19 @@ package setting
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/millrace/millrace/internal/brief"
 )
@@ -166,21 +166,23 @@ func (v Value) String() string {
 	return brief.Value(strings.Join(strings.FieldsFunc(string(text), plainSpace), " "))
 }
 
-var (
-	syntax = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
-	// gluedValue matches a key whose colon is not followed by a plain space, so that it is no key.
-	gluedValue = regexp.MustCompile(`^\s*\w+:[^ \t]`)
-)
+// gluedValue matches a key whose colon is not followed by a plain space, so that it is no key.
+var gluedValue = regexp.MustCompile(`^\s*\w+:[^ \t]`)
 
 // syntaxError returns the parser's message with the line at fault, in which quotes make tabs and
 // unusual spaces visible.
 func syntaxError(file string, text []byte, err error) error {
-	parts := append(syntax.FindStringSubmatch(err.Error()), "", "", err.Error())
-	e := &FileError{File: file, Line: firstBadLine(text), Problem: "not YAML: " + brief.Text(parts[2])}
-	if e.Line == 0 {
-		e.Line, _ = strconv.Atoi(parts[1])
+	bad, ok := errors.AsType[*yaml.LoadError](err)
+	if !ok {
+		return &FileError{File: file, Problem: "not YAML: " + brief.Text(err.Error())}
 	}
-	if lines := strings.Split(string(text), "\n"); e.Line > 0 && e.Line <= len(lines) {
+	e := &FileError{File: file, Line: bad.Mark.Line, Problem: "not YAML: " + brief.Text(bad.Message)}
+	lines := strings.Split(string(text), "\n")
+	// The parser gives up in a later line if an earlier one leaves something open, such as a quote.
+	if began := cmp.Or(bad.ContextMark.Line, e.Line-1); began > 0 && began <= len(lines) && !isMapping(lines[:began]) {
+		e.Line = began
+	}
+	if e.Line > 0 && e.Line <= len(lines) {
 		e.Problem += ", in " + brief.Quote(lines[e.Line-1])
 		if gluedValue.MatchString(lines[e.Line-1]) {
 			e.Problem += ", want a plain space after the colon"
@@ -189,22 +191,9 @@ func syntaxError(file string, text []byte, err error) error {
 	return e
 }
 
-// searchBytesMax bounds the text that [firstBadLine] parses in all its attempts.
-const searchBytesMax = 1 << 20
-
-// firstBadLine returns the line after the longest beginning of a text that is a valid mapping, or 0
-// if the search takes too long. The parser names another line: the one where it gave up, or the one
-// before the enclosing mapping.
-func firstBadLine(text []byte) int {
-	isNoMapping := func(n *yaml.Node) bool { return n.Kind != yaml.MappingNode }
-	for parsed := 0; parsed < searchBytesMax; parsed += len(text) {
-		text = bytes.TrimSuffix(text, []byte("\n"))
-		text = text[:bytes.LastIndexByte(text, '\n')+1]
-		if documents, err := parse(text); err == nil && !slices.ContainsFunc(documents, isNoMapping) {
-			return Line(text, len(text))
-		}
-	}
-	return 0
+func isMapping(lines []string) bool {
+	documents, err := parse([]byte(strings.Join(lines, "\n")))
+	return err == nil && !slices.ContainsFunc(documents, func(n *yaml.Node) bool { return n.Kind != yaml.MappingNode })
 }
 
 // ParseProfile parses a profile: a YAML mapping from settings to a value or, for a sweep, a list of

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/internal/brief"
+	"github.com/millrace/millrace/internal/charset"
 	"github.com/millrace/millrace/internal/trust"
 )
 
@@ -51,11 +52,11 @@ func (b *bearer) load() (err error) {
 }
 
 func readToken(name string) (trust.Token, error) {
-	text, err := readSmallFile(name, 2*trust.TokenBytesMax) // leaves room for white space
+	text, err := readSmallFile(name, 8*trust.TokenBytesMax) // leaves room for white space, and UTF-32
 	if err != nil {
 		return "", err
 	}
-	return trust.ParseToken(string(text))
+	return trust.ParseToken(string(charset.Decode(text)))
 }
 
 // belongsTo notes the cluster that the command operates.

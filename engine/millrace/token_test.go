@@ -16,9 +16,10 @@ func TestTokenFile(t *testing.T) {
 	const wrong = "another-token-of-these-tests"
 	for content, want := range map[string]string{
 		"\ufeff" + testToken + "\r\n": "",
-		wrong:                         "the token is not this node's",
-		"short":                       "the token has 5 bytes, want 16",
-		strings.Repeat(wrong, 1000):   "exceeds the limit of 8192 bytes",
+		"\xff\xfe" + strings.Join(strings.Split(testToken+"\r\n", ""), "\x00") + "\x00": "", // as PowerShell writes it
+		wrong:                       "the token is not this node's",
+		"short":                     "the token has 5 bytes, want 16",
+		strings.Repeat(wrong, 2000): "exceeds the limit of 32768 bytes",
 	} {
 		file, code := filepath.Join(t.TempDir(), "token"), exitUsage
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {

@@ -11,9 +11,6 @@ import (
 // Callers wait on mutexes, since goroutines in different synctest bubbles can't wake each other
 // with their own channels or a [sync.Cond].
 type semaphore struct {
-	// size, if above 0, limits the calls even if GOMAXPROCS rises above it.
-	size int
-
 	// mu guards the fields below. A mutex, because all callers share them and hold it only briefly.
 	mu      sync.Mutex
 	running int
@@ -22,9 +19,6 @@ type semaphore struct {
 }
 
 func (t *semaphore) hasRoom() bool {
-	if t.size > 0 && t.running >= t.size {
-		return false
-	}
 	// A lone caller skips GOMAXPROCS, which takes the scheduler's lock.
 	return t.running == 0 || t.running < runtime.GOMAXPROCS(0)
 }

@@ -14,9 +14,9 @@ func (t *semaphore) counts() (running, waiting int) {
 // Each bit of an order says whether a call arrives or ends next.
 func TestSemaphoreAdmitsCallsInEveryOrder(t *testing.T) {
 	const steps, size = 8, 2
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(size + 1))
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(size))
 	for order := range 1 << steps {
-		limit, admitted := semaphore{size: size}, make(chan int, steps)
+		limit, admitted := semaphore{}, make(chan int, steps)
 		var arrived, started, ended int
 		for step := 0; step < steps || ended < arrived; step++ {
 			if order>>step&1 == 1 {

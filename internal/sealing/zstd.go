@@ -2,7 +2,6 @@ package sealing
 
 import (
 	"errors"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -105,54 +104,16 @@ func compressZstd(dst, src []byte) []byte {
 	return dst
 }
 
-// zstdDecoders is created when the process starts. If a program's test created it inside a synctest
-// bubble, the decoders' channels would crash the next test that uses zstd.
-var zstdDecoders = newZstdDecoderStack()
+// zstdDecoder decodes on as many processors as the process began with.
+var zstdDecoder = newZstdDecoder()
 
-// zstdDecoderStack has a decoder for each processor. It reuses the newest, so that the others get
-// no buffers until they are needed. It builds all at once, since each has a channel; see
-// [compressZstd].
-type zstdDecoderStack struct {
-	// semaphore admits at most one call for each decoder.
-	semaphore semaphore
-	// mu guards idle. A mutex, because all callers share it and hold it only briefly.
-	mu   sync.Mutex
-	idle []*zstd.Decoder
-}
-
-func newZstdDecoderStack() *zstdDecoderStack {
-	s := &zstdDecoderStack{semaphore: semaphore{size: runtime.GOMAXPROCS(0)}}
-	for range s.semaphore.size {
-		// DecodeAll then starts no goroutines, and never exceeds the capacity of its output buffer.
-		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true))
-		if err != nil {
-			panic("BUG: zstd decoder options: " + err.Error())
-		}
-		s.idle = append(s.idle, d)
+func newZstdDecoder() *zstd.Decoder {
+	// DecodeAll then never exceeds the capacity of its output buffer.
+	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true))
+	if err != nil {
+		panic("BUG: zstd decoder options: " + err.Error())
 	}
-	return s
-}
-
-func (s *zstdDecoderStack) take() *zstd.Decoder {
-	s.semaphore.acquire()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	last := len(s.idle) - 1
-	d := s.idle[last]
-	s.idle = s.idle[:last]
 	return d
 }
 
-func (s *zstdDecoderStack) release(d *zstd.Decoder) {
-	_, _ = d.DecodeAll(nil, nil) // drops its reference to the last output
-	s.mu.Lock()
-	s.idle = append(s.idle, d)
-	s.mu.Unlock()
-	s.semaphore.release()
-}
-
-func decompressZstd(dst, stored []byte) ([]byte, error) {
-	d := zstdDecoders.take()
-	defer zstdDecoders.release(d)
-	return d.DecodeAll(stored, dst)
-}
+func decompressZstd(dst, stored []byte) ([]byte, error) { return zstdDecoder.DecodeAll(stored, dst) }

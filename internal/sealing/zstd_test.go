@@ -37,11 +37,11 @@ func checkZstd(t *testing.T, text []byte) {
 
 // useProcessors makes zstd behave as in a process that began with n processors.
 func useProcessors(t *testing.T, n int) {
-	processors, decoders := runtime.GOMAXPROCS(n), zstdDecoders
-	zstdDecoders = newZstdDecoderStack()
+	processors, decoder := runtime.GOMAXPROCS(n), zstdDecoder
+	zstdDecoder = newZstdDecoder()
 	t.Cleanup(func() {
 		runtime.GOMAXPROCS(processors)
-		zstdDecoders = decoders
+		zstdDecoder = decoder
 	})
 }
 
@@ -169,25 +169,5 @@ func TestZstdUsesOneEncoderForEachProcessor(t *testing.T) {
 	}
 	if calls.Wait(); built.Load() > 1 {
 		t.Errorf("%d encoders were built, want at most one", built.Load())
-	}
-}
-
-// A program in a container lowers GOMAXPROCS after the decoders were built. Each one used keeps
-// buffers.
-func TestZstdDecodersFollowGOMAXPROCS(t *testing.T) {
-	useProcessors(t, 4)
-	for processors, want := range map[int]int{1: 1, 2: 2, 4: 4, 8: 4} {
-		runtime.GOMAXPROCS(processors)
-		var releases []func()
-		for zstdDecoders.semaphore.hasRoom() {
-			d := zstdDecoders.take()
-			releases = append(releases, func() { zstdDecoders.release(d) })
-		}
-		if len(releases) != want {
-			t.Errorf("%d processors use %d decoders at once, want %d", processors, len(releases), want)
-		}
-		for _, release := range releases {
-			release()
-		}
 	}
 }
