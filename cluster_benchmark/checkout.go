@@ -27,7 +27,7 @@ const endTime = 150 * time.Second
 func run(c *exec.Cmd) (string, error) {
 	c.Cancel, c.WaitDelay = func() error { return c.Process.Signal(os.Interrupt) }, endTime
 	out, err := c.Output()
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && len(bytes.TrimSpace(exit.Stderr)) > 0 {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(bytes.TrimSpace(exit.Stderr)) > 0 {
 		err = errors.New(string(bytes.TrimSpace(exit.Stderr)))
 	}
 	return string(bytes.TrimSpace(out)), err

@@ -205,7 +205,7 @@ func connect(ctx context.Context, plan *setting.Plan, given func(name string) bo
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	d, err := node.Describe(ctx, plan.Connect, plan.Identity)
-	if value := (*setting.ValueError)(nil); errors.As(err, &value) {
+	if _, ok := errors.AsType[*setting.ValueError](err); ok {
 		return asUsage(err)
 	}
 	if err != nil {

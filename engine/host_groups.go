@@ -202,7 +202,7 @@ func (r *Raft) endFor(ctx context.Context, abandon bool) error {
 // the member without its state machine, which may be what stopped it.
 func (h *Host) awaitClosedLeft(ctx context.Context, group GroupID) error {
 	r, err := h.openIdle(group, h.cfg.Witness)
-	if other := (*WitnessError)(nil); errors.As(err, &other) {
+	if other, ok := errors.AsType[*WitnessError](err); ok {
 		// A group can have its own Witness setting, which the caller doesn't pass here.
 		r, err = h.openIdle(group, other.Member)
 	}

@@ -415,17 +415,13 @@ func fakePeer(t testing.TB, answer func(codec.Handshake) *codec.Handshake, serve
 	}
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
-	running.Add(1)
-	go func() {
-		defer running.Done()
+	running.Go(func() {
 		for {
 			c, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			running.Add(1)
-			go func() {
-				defer running.Done()
+			running.Go(func() {
 				defer closeOnEnd(ctx, c)()
 				defer c.Close()
 				if secured {
@@ -441,9 +437,9 @@ func fakePeer(t testing.TB, answer func(codec.Handshake) *codec.Handshake, serve
 					}
 				}
 				serve(c)
-			}()
+			})
 		}
-	}()
+	})
 	t.Cleanup(func() {
 		cancel()
 		_ = listener.Close()

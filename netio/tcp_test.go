@@ -292,16 +292,14 @@ func TestCloseWhileBusy(t *testing.T) {
 		close(closing)
 		var closers sync.WaitGroup
 		for i, n := range nodes {
-			closers.Add(1)
-			go func() {
-				defer closers.Done()
+			closers.Go(func() {
 				if err := n.Close(); err != nil {
 					t.Error(err)
 				}
 				mu.Lock()
 				closed[i] = true
 				mu.Unlock()
-			}()
+			})
 		}
 		closers.Wait()
 		stop()

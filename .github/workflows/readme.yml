@@ -28,11 +28,11 @@ jobs:
             benchmark: go run ./cluster_benchmark run million
             test: go test -short ./wal/... ./netio
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the whole history, as in a user's clone
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
           check-latest: true

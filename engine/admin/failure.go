@@ -42,7 +42,7 @@ func refusedf(format string, args ...any) error {
 // refuse writes an error.
 func refuse(w http.ResponseWriter, err error) {
 	class := engine.ClassOf(err)
-	if own := (*classifiedError)(nil); errors.As(err, &own) {
+	if own, ok := errors.AsType[*classifiedError](err); ok {
 		class = own.class
 	}
 	refuseAs(w, class, err)

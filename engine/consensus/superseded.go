@@ -1,6 +1,8 @@
 package consensus
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/internal/origin"
 )
@@ -23,12 +25,12 @@ func Recovers(before, leader codec.LeaderID) bool { return origin.Recovers(befor
 
 // recovered returns the first entry of the newest recovery in the log, if there is one.
 func (l *raftLog) recovered() (codec.LogID, bool) {
-	for i := len(l.runs) - 1; i >= 0; i-- {
+	for i, run := range slices.Backward(l.runs) {
 		before := l.base.Leader
 		if i > 0 {
 			before = l.runs[i-1].leader
 		}
-		run := l.runs[i]
+
 		if Recovers(before, run.leader) && l.frames.At(l.frames.find(run.first)).kind == codec.EntryMembership {
 			return codec.LogID{Leader: run.leader, Index: run.first}, true
 		}

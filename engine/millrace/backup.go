@@ -307,7 +307,7 @@ func (c *cluster) saveGroups(
 				return errors.New("no backup was made: interrupted")
 			}
 			one, err := c.inGroup(group).saveGroup(ctx, progress.displayFor(group), groupDir(dir, group), nil)
-			if kept := (*keptError)(nil); errors.As(err, &kept) {
+			if kept, ok := errors.AsType[*keptError](err); ok {
 				err = kept.cause // the export is deleted with the incomplete backup around it
 			}
 			if err != nil {
@@ -354,7 +354,7 @@ func (c *cluster) saveGroup(ctx context.Context, show display, dir string, older
 		if errors.As(err, new(*keptError)) {
 			return nil, err
 		}
-		if here := (*fs.PathError)(nil); errors.As(err, &here) && !errors.Is(err, fs.ErrNotExist) { // a local error, such as a full disk
+		if _, ok := errors.AsType[*fs.PathError](err); ok && !errors.Is(err, fs.ErrNotExist) { // a local error, such as a full disk
 			return nil, fmt.Errorf("no backup was made: %w", err)
 		}
 		if err.Error() != last { // nodes refuse a token in the same words

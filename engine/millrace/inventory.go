@@ -71,7 +71,7 @@ func (c *cluster) takeInventory(ctx context.Context) (*inventory, error) {
 	// Each survey has a view of every address that was asked.
 	for _, v := range surveyed[0].views {
 		held, err := c.groupsHeld(ctx, &v)
-		if f := (*admin.Failure)(nil); errors.As(err, &f) && !isTemporary(f) { // such as of the token
+		if f, ok := errors.AsType[*admin.Failure](err); ok && !isTemporary(f) { // such as of the token
 			return nil, fmt.Errorf("%s: %w", v.address, err)
 		}
 		if err != nil {

@@ -3,6 +3,7 @@ package storagetest
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,8 +51,8 @@ func attempt(t *testing.T, run func(t testing.TB) string) (problems, skipped str
 		}()
 		skipped = run(r)
 	}()
-	for i := len(r.cleanups) - 1; i >= 0; i-- {
-		r.cleanups[i]()
+	for _, v := range slices.Backward(r.cleanups) {
+		v()
 	}
 	for _, dir := range r.temps {
 		if err := os.RemoveAll(dir); err != nil {

@@ -126,7 +126,7 @@ func (c *call) end(at engine.LogID, err error) {
 	if c.forward != nil {
 		c.forward.End()
 	}
-	if unknown := (*engine.UnknownError)(nil); errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*engine.UnknownError](err); ok {
 		at = unknown.LogID // zero if it never got one
 	}
 	if at.Index != 0 {

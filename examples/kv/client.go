@@ -254,7 +254,7 @@ func (r request) send(ctx context.Context, node string) (code int, body string, 
 		request.Header.Set("Session", r.session)
 	}
 	response, err := by.Do(request)
-	if failed := (*url.Error)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // without the address, which callers add
 	}
 	if err != nil {

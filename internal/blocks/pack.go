@@ -33,8 +33,8 @@ func plainBytes(t reflect.Type) bool {
 	case reflect.Array:
 		return plainBytes(t.Elem())
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if !plainBytes(t.Field(i).Type) {
+		for field := range t.Fields() {
+			if !plainBytes(field.Type) {
 				return false
 			}
 		}

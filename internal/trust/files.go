@@ -57,7 +57,7 @@ func readFile(path string) ([]byte, error) {
 		f, err = os.Open(path)
 	}
 	if err != nil {
-		if in := (*os.PathError)(nil); errors.As(err, &in) {
+		if in, ok := errors.AsType[*os.PathError](err); ok {
 			err = in.Err // the path is already named
 		}
 		return nil, err

@@ -80,7 +80,7 @@ func (srv *Server) tryRestore(ctx context.Context, token snapshots.Token) error 
 	refusal, err := srv.Await(ctx, "the state to be validated", reply, func() bool {
 		return srv.Box.RunInRound(func() { srv.loop.Snapshots.TryRestore(token, func(err error) { reply <- err }) })
 	})
-	if refused := (*contract.StateMachineError)(nil); errors.As(refusal, &refused) {
+	if _, ok := errors.AsType[*contract.StateMachineError](refusal); ok {
 		refusal = fmt.Errorf("the state machine rejects it: %w", refusal)
 	}
 	return cmp.Or(AsNotDone(err), refusal)

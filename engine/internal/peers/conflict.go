@@ -70,8 +70,7 @@ func (t *Table) conflictError(id codec.NodeID, divergedAt codec.LogID) *contract
 // NoteRefused records that a connection with a peer was refused for a lasting reason.
 func (t *Table) NoteRefused(id codec.NodeID, cause error) {
 	t.member.Refused(id, cause)
-	var wrongDisk *contract.IncarnationError
-	if errors.As(cause, &wrongDisk) && wrongDisk.Node == t.cfg.Node {
+	if wrongDisk, ok := errors.AsType[*contract.IncarnationError](cause); ok && wrongDisk.Node == t.cfg.Node {
 		t.add(id).conflict.raise(OtherDisk, cause)
 	}
 }

@@ -238,7 +238,7 @@ func (n *node) withoutAnswers(captured []byte) []byte {
 		if v.Do {
 			table.Lose(o.in, o.serial)
 		}
-		if applied := (*contract.AppliedError)(nil); errors.As(v.Err, &applied) {
+		if applied, ok := errors.AsType[*contract.AppliedError](v.Err); ok {
 			v.At, v.Err = applied.LogID, nil
 		}
 		b = fmt.Appendln(b, v.Do, v.At, v.Err, hasDigest)

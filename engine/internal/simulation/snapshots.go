@@ -324,8 +324,8 @@ func (n *node) rotSnapshot(r *rand.Rand) bool {
 	if err != nil {
 		return false
 	}
-	for i := len(names) - 1; i >= 0; i-- {
-		name := path.Join(n.snaps.folder(), names[i])
+	for _, name := range slices.Backward(names) {
+		name := path.Join(n.snaps.folder(), name)
 		if stat, err := n.disk.mem.Stat(name); err == nil && stat.Size == info.Size && path.Ext(name) == ".snapshot" {
 			n.snapshotDamaged, n.flippedSnapshot = true, info.Base.ID.Index
 			n.s.rots(info.Base.ID)

@@ -118,7 +118,7 @@ func (x *subject) call(method string, steps int, fn func() error) error {
 	}
 	x.t.Clock(x.t.now())
 	err := pipeline.Guard(method, 0, 0, fn)
-	if failed := (*contract.StateMachineError)(nil); errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*contract.StateMachineError](err); ok {
 		x.closed = failed.Stack != ""
 		x.t.found(&TestedError{Call: method}, x.steps+steps, fmt.Sprintf("      %s, at %s: %v\n%s", x.name, timeOfDay(x.t.now()), failed.Cause, usersFrames(failed.Stack)), x)
 	}

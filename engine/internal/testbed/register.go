@@ -3,6 +3,7 @@ package testbed
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -87,8 +88,8 @@ func (s *Register) Await(t testing.TB, n int) uint32 {
 func (s *Register) Holds(data string) bool {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
-	for i := len(s.Datas) - 1; i >= 0; i-- {
-		if s.Datas[i] == data {
+	for _, v := range slices.Backward(s.Datas) {
+		if v == data {
 			return true
 		}
 	}

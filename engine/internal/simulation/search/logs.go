@@ -1,6 +1,8 @@
 package search
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine/internal/replica"
 	"github.com/millrace/millrace/internal/origin"
@@ -98,9 +100,9 @@ func (l *logs) reusedID(a, b logID) codec.LogID {
 // membership returns the last entry that has a membership, nil for none.
 func (l *logs) membership(log logID) *entry {
 	entries := l.items[log]
-	for i := len(entries) - 1; i >= 0; i-- {
-		if entries[i].membership != nil {
-			return entries[i]
+	for _, entry := range slices.Backward(entries) {
+		if entry.membership != nil {
+			return entry
 		}
 	}
 	return nil
