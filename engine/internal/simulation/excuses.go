@@ -154,7 +154,8 @@ func (k *checker) excusesEntry(nodes, electors []*node, e ghostEntry) bool {
 
 // hasVoterWith reports whether a voter that counts has an entry on its disk. If not, nobody can
 // bring it back. A node is a voter if it takes itself for one, or has yet to learn that it is one. A
-// running learner will do too, if it knows that the entry is committed.
+// running learner will do too, if it knows that the entry is committed. But a group's only voter
+// goes on without its learners (docs/data.md, "Older copies").
 func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
 		have := k.seen[n.id] // nil before its first start
@@ -162,7 +163,8 @@ func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 			return false
 		}
 		isVoterIn := func(m *codec.Membership) bool { return m != nil && m.IsVoter(n.id) }
-		tells := n.up && k.s.member(n) && have.commit >= e.id.Index
+		isOnlyVoter := func(o *node) bool { return k.newest() != nil && k.newest().IsOnlyVoter(o.id) }
+		tells := n.up && k.s.member(n) && have.commit >= e.id.Index && !slices.ContainsFunc(k.s.nodes, isOnlyVoter)
 		return isVoterIn(have.member) || isVoterIn(k.newest()) || tells
 	})
 }

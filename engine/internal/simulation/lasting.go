@@ -280,6 +280,13 @@ func (s *run) needsOutsider(healed core) string {
 		return status.BelowFloor && isVoter && hasCause && (status.Floor.Entry.IsZero() || !supplies(status.Floor.Entry))
 	}
 	hasState := func(n *node) bool { return n.canSupply(codec.LogID{}) && !n.status.WantsSnapshot }
+	// A node without a state can't send the snapshot that stands for its purged entries.
+	isCutOff := func(n *node) bool {
+		return slices.ContainsFunc(inCore, func(o *node) bool {
+			return o.status.WantsSnapshot && o.status.LastLog.Compare(n.status.LastLog) > 0 && !n.core.Holds(o.status.Purged) &&
+				n.status.Purged.Index < o.status.Purged.Index
+		})
+	}
 	switch {
 	case !s.isQuorum(healed):
 		return "a change of the membership has taken its quorum"
@@ -287,6 +294,8 @@ func (s *run) needsOutsider(healed core) string {
 		return s.limitReached().String()
 	case !slices.ContainsFunc(inCore, hasState):
 		return "none of its voters has a membership and a state" // docs/data.md, "Damaged snapshots"
+	case !slices.ContainsFunc(inCore, func(n *node) bool { return hasState(n) && !isCutOff(n) }):
+		return "its voters with a state lack entries that the others have purged" // the same section
 	case slices.ContainsFunc(inCore, func(n *node) bool { return n.witness && !supplies(n.status.LastLog) }):
 		return "a witness has an entry that its voters lack" // engine.Config.Witness
 	case slices.ContainsFunc(inCore, waits):
