@@ -14,6 +14,12 @@
 //		Logger:     slog.Default(),
 //	}, stateMachine)
 //
+// Then write and read on any node:
+//
+//	pool := engine.NewSessionPool(node)
+//	result, err := pool.Do(ctx, command)
+//	_, err = node.EnsureLinearizable(ctx) // the state machine now has every earlier write
+//
 // Most programs need only these names:
 //
 //   - [StateMachine] is the program's state. It applies each committed [Entry] and returns a
@@ -30,7 +36,8 @@
 //   - [Raft.Close] stops the node. Stop your server first, and then close the pool.
 //
 // Package engine/storagetest tests a state machine against its rules. The events and most errors are
-// declared in package [contract]. Read their fields there; this package has the same names for them.
+// declared in package [contract], which is codec/contract in this module. Read their fields there; this
+// package has the same names for them.
 //
 // A server usually needs three more. [Config].CallsMax limits the calls that wait in an overloaded
 // node, [Raft.WaitApplied] lets a client read its own writes on any node, and [SnapshotFunc] turns

@@ -63,7 +63,8 @@ type Entry = codec.Entry
 type Result = contract.Result
 
 // Snapshotter is a [StateMachine] that can save and load its state. Nodes use it to purge the log,
-// to start quickly, and to catch up a peer whose missing entries have been purged.
+// to start quickly, and to catch up a peer whose missing entries have been purged. [Config].Snapshot says
+// when they take one, and [Trigger.Snapshot] takes one at once.
 //
 // Snapshot and Restore are called on the same goroutine as Apply, never at the same time. A panic
 // in either stops the node.

@@ -18,8 +18,9 @@ type Comparison = contract.Comparison
 
 // Aliases for types in package codec, so that a program needs no other import.
 type (
-	// Node is a member of a cluster. Most programs set only its ID and Address; [codec.Node]
-	// describes the other fields.
+	// Node is a member of a cluster. Most programs set only its ID and Address. Its field Data is
+	// the node's [Config].MemberData, such as its address for clients. [codec.Node] describes the
+	// other fields.
 	Node = codec.Node
 
 	// NodeID permanently identifies a node and its data directory: a node that lost its disk needs
@@ -53,12 +54,13 @@ type (
 	// Term is a Raft term. Terms grow, but are not consecutive, and need more than 32 bits.
 	Term = codec.Term
 
-	// Index is the position of an entry in the log. The first is 1.
+	// Index is the position of an entry in the log, a uint64. The first is 1.
 	Index = codec.Index
 
 	// LogID identifies an entry by the leader that proposed it, and its index.
 	//
-	// Its methods are Compare(LogID) int, IsZero() bool and String() string.
+	// Its fields are Leader LeaderID and Index Index. Its methods are Compare(LogID) int, IsZero()
+	// bool and String() string.
 	LogID = codec.LogID
 
 	// LeaderID identifies a leadership by its term and node.
