@@ -70,10 +70,11 @@ func run(ctx context.Context, id, port int) error {
 		return err
 	}
 
-	// Submit returns when the write is on the disks of two nodes and applied. Forward sends it to
-	// the leader.
+	// A pool writes from any node. It retries if the leader changes, and never applies a write twice.
+	// Do returns when the write is on the disks of two nodes and applied.
+	pool := engine.NewSessionPool(node)
 	write := fmt.Sprintf("last=node %d", id)
-	if _, err := node.Submit(ctx, engine.Proposal{Data: []byte(write), Forward: true}); err != nil {
+	if _, err := pool.Do(ctx, []byte(write)); err != nil {
 		return err
 	}
 	// Now this node's state is as new as the leader's.
