@@ -234,7 +234,7 @@ func TestUnknownNames(t *testing.T) {
 // its directory: <!--wal.TestGroupCommit,writes.TestSingleNode-->.
 var testsComment = regexp.MustCompile(`<!--(\w+\.Test[\w.,]+)-->`)
 
-// TestClaimsNameTheirTests: each feature in docs/features.md names tests that show it, and the
+// TestClaimsNameTheirTests: each feature in docs/evidence.md names tests that show it, and the
 // tests that any page names in this way exist.
 func TestClaimsNameTheirTests(t *testing.T) {
 	t.Parallel()
@@ -248,7 +248,8 @@ func TestClaimsNameTheirTests(t *testing.T) {
 			}
 		}
 	}
-	features, _, _ := strings.Cut(readText(t, "docs/features.md"), "## Platforms")
+	_, features, _ := strings.Cut(readText(t, "docs/evidence.md"), "\n## Features\n")
+	features, _, _ = strings.Cut(features, "\n## ")
 	claims := 0
 	for line := range strings.Lines(features) {
 		if !strings.HasPrefix(line, "| ") || strings.HasPrefix(line, "| feature |") {
@@ -256,7 +257,7 @@ func TestClaimsNameTheirTests(t *testing.T) {
 		}
 		claims++
 		if !testsComment.MatchString(line) {
-			t.Errorf("docs/features.md: this row needs a comment <!--directory.TestName-->: %s", line)
+			t.Errorf("docs/evidence.md: this row needs a comment <!--directory.TestName-->: %s", line)
 		}
 	}
 	if claims < 20 {

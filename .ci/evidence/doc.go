@@ -5,6 +5,8 @@
 //	go run ./.ci/evidence simulator -seeds 40000
 //	go run ./.ci/evidence groups -seeds 10000
 //	go run ./.ci/evidence ondisk -seeds 10000
+//	go run ./.ci/evidence lasting -seeds 10000
+//	go run ./.ci/evidence lasting-groups -seeds 1000
 //	go run ./.ci/evidence log
 //	go run ./.ci/evidence log-disks -count 10
 //	go run ./.ci/evidence nodes -crash.rounds 1000
@@ -21,6 +23,10 @@
 // Without a step, the program lists the commands, and fails if the page has other figures than the
 // files. It then rewrites the page, so outputs from several clones can be copied together. The step
 // log-disks needs root.
+//
+// The file of a simulator's step may hold the outputs of several runs, one after another, if they
+// have the same commit and different seeds. Their figures are added up, and one failed run fails
+// them all.
 //
 // The step search takes three to five hours of processor time, and -parallel is the number of
 // scenarios that run at once. With -scenario and a list of names it runs only those, and adds its

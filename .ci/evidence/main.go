@@ -17,6 +17,8 @@ const (
 	page   = "docs/evidence.md"
 	// detailsPage has the tables that are too long for the manual.
 	detailsPage = folder + "/README.md"
+	// plantedFolder has a file for each planted bug.
+	plantedFolder = "engine/internal/simulation/testdata/planted"
 	// failedMark follows the output of a command that has failed.
 	failedMark = "\nthe command failed: "
 )
@@ -32,6 +34,9 @@ var steps = []step{
 	{"simulator", "simulator, one Raft group", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -v", simulated},
 	{"groups", "simulator, 2 to 4 groups on the same hosts", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -groups -1 -v", simulated},
 	{"ondisk", "simulator, state machines on disk", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -ondisk -v", simulated},
+	{"lasting", "simulator, lasting faults", "go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -lasting -v", simulated},
+	{"lasting-groups", "simulator, lasting faults with 2 to 4 groups",
+		"go test -count 1 -timeout 0 ./engine/internal/simulation -run TestSeeds$ -lasting -groups -1 -v", simulated},
 	{"log", "power cuts of a log", "env MILLRACE_LONG=1 go test -count 1 -timeout 0 ./wal -run TestCrash -v", cutLogs},
 	{"log-disks", "power cuts of a busy log on ext4 and XFS", "go test -count 1 -timeout 0 -tags root ./wal -run PowerCutOfABusyLog -v", cutLogs},
 	{"nodes", "power cuts of whole nodes", "go test -count 1 -timeout 0 ./engine/tests/crash -run TestPowerCut -v", cutNodes},

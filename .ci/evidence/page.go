@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -65,7 +66,10 @@ func (s *step) output() (*output, error) {
 	return &output{command: lines[0], commit: strings.TrimPrefix(lines[1], "commit "), text: lines[2]}, nil
 }
 
-func (o *output) failed() bool { return strings.Contains(o.text, failedMark) }
+// failed also recognizes a failed run of the simulator whose output was copied here without a mark.
+func (o *output) failed() bool {
+	return strings.Contains(o.text, failedMark) || strings.Contains(o.text, "--- FAIL: TestSeeds ")
+}
 
 // find returns what the pattern's group matches. There must be some.
 func (o *output) find(pattern string) (found []string) {
@@ -87,10 +91,15 @@ func (o *output) sum(pattern string) (total float64) {
 	return total
 }
 
-// last returns the last number that the pattern's group matches, for running totals.
-func (o *output) last(pattern string) (n float64) {
-	for _, found := range o.find(pattern) {
-		n = o.number(found)
+// total adds up the simulator's runs. Each prints running totals, so only its last match counts.
+func (o *output) total(pattern string) (n float64) {
+	const runBegins = "=== RUN   TestSeeds\n"
+	for text := range strings.SplitSeq(strings.TrimPrefix(o.text, runBegins), runBegins) {
+		run := &output{command: o.command, text: text}
+		if found := run.find(pattern); found != nil {
+			n += o.number(found[len(found)-1])
+		}
+		o.missing = errors.Join(o.missing, run.missing)
 	}
 	return n
 }
@@ -109,8 +118,8 @@ func (o *output) tests() string { return setting.Plural(len(o.find(`(?m)^--- (PA
 // crashes and power cuts, and disks restored from an older copy.
 
 func simulated(o *output) []string {
-	return []string{setting.Count(o.last(`(\d+) seeds, 0 failed`)) + " seeds", hours(o.last(`([\d.]+) virtual hours`)) + " simulated",
-		setting.Count(o.last(`(\d+) entries committed`)), setting.Count(o.last(`(\d+) acknowledged`)),
+	return []string{setting.Count(o.total(`(\d+) seeds, 0 failed`)) + " seeds", hours(o.total(`([\d.]+) virtual hours`)) + " simulated",
+		setting.Count(o.total(`(\d+) entries committed`)), setting.Count(o.total(`(\d+) acknowledged`)),
 		o.count(` (?:kill|power-cut|all-down) (\d+)`), o.count(` (?:reversion|set-back) (\d+)`)}
 }
 
@@ -205,20 +214,23 @@ var exceptionCounts = regexp.MustCompile(`exception: (.+): (\d+)`)
 // for each step.
 type exceptions struct {
 	titles, reasons []string
-	counts          map[string][]string
+	counts          map[exceptionCell]float64
 }
+
+type exceptionCell struct{ title, reason string }
 
 func (x *exceptions) add(s *step, o *output) {
 	found := exceptionCounts.FindAllStringSubmatch(o.text, -1)
 	if found == nil {
 		return
 	}
-	x.titles = append(x.titles, strings.TrimPrefix(s.title, "simulator, "))
+	title := strings.TrimPrefix(s.title, "simulator, ")
+	x.titles = append(x.titles, title)
 	for _, f := range found {
-		if x.counts[f[1]] == nil {
+		if !slices.Contains(x.reasons, f[1]) {
 			x.reasons = append(x.reasons, f[1])
 		}
-		x.counts[f[1]] = append(x.counts[f[1]], f[2])
+		x.counts[exceptionCell{title, f[1]}] += o.number(f[2])
 	}
 }
 
@@ -227,7 +239,14 @@ func (x *exceptions) String() string {
 	b.WriteString("This table counts the simulator's [exceptions](../../docs/evidence.md#exceptions).\n\n")
 	fmt.Fprintf(&b, "| | %s |\n|---|%s\n", strings.Join(x.titles, " | "), strings.Repeat("--:|", len(x.titles)))
 	for _, reason := range x.reasons {
-		fmt.Fprintf(&b, "| %s | %s |\n", reason, strings.Join(x.counts[reason], " | "))
+		// The cell stays empty if the reason doesn't apply to that ending.
+		cells := make([]string, len(x.titles))
+		for i, title := range x.titles {
+			if n, ok := x.counts[exceptionCell{title, reason}]; ok {
+				cells[i] = setting.Count(n)
+			}
+		}
+		fmt.Fprintf(&b, "| %s | %s |\n", reason, strings.Join(cells, " | "))
 	}
 	return b.String()
 }
@@ -237,7 +256,7 @@ func tables() (summary, details string, err error) {
 	var runs, paths, starts, commands strings.Builder
 	runs.WriteString("| | runs | time | entries committed | writes acknowledged | crashes, power cuts | older disks restored | commit |\n|---|--:|--:|--:|--:|--:|--:|---|\n")
 	var findings, own []string
-	excepted := &exceptions{counts: map[string][]string{}}
+	excepted := &exceptions{counts: map[exceptionCell]float64{}}
 	for _, s := range steps {
 		o, err := s.output()
 		if errors.Is(err, os.ErrNotExist) && s.figures != nil {
@@ -273,15 +292,28 @@ var (
 	missedBug = regexp.MustCompile(`--- FAIL: TestPlantedAreFound/(\w+)`)
 )
 
-// bugs returns the table of planted bugs. Each search begins with seed 1.
+// isPlanted reports whether the simulator still has the bug.
+func isPlanted(name string) bool {
+	_, err := os.Stat(filepath.Join(plantedFolder, name+".txt"))
+	return err == nil
+}
+
+// bugs returns the table of planted bugs. Each search begins with seed 1. A bug that was removed
+// after the run says nothing about today's code, so it is left out.
 func (o *output) bugs() string {
 	type bug struct {
 		name  string
 		seeds int
 	}
 	parts := map[string][]bug{}
-	found := 0
+	packages := map[string]int{}
+	found, removed := 0, 0
 	for _, f := range foundBug.FindAllStringSubmatch(o.text, -1) {
+		if !isPlanted(f[1]) {
+			removed++
+			continue
+		}
+		packages[f[2]]++
 		part := strings.Join(strings.SplitN(f[2]+"/", "/", 3)[:2], "/") // no deeper than engine/internal
 		seeds, err := strconv.Atoi(f[3])
 		o.missing = errors.Join(o.missing, err)
@@ -290,11 +322,15 @@ func (o *output) bugs() string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "The simulator looked for %s of the %s planted bugs, in up to %s seeds each, and found %d (commit %s).\n",
-		o.count(`: (\d+) of \d+ planted bugs`), o.count(`: \d+ of (\d+) planted bugs`), o.count(`planted bugs, each looked for in (\d+) seeds`), found, o.commit)
+		setting.Count(o.sum(`: (\d+) of \d+ planted bugs`)-float64(removed)), setting.Count(o.sum(`: \d+ of (\d+) planted bugs`)-float64(removed)),
+		o.count(`planted bugs, each looked for in (\d+) seeds`), found, o.commit)
+	if removed > 0 {
+		fmt.Fprintf(&b, "These numbers leave out %s removed since that commit, and any added.\n", setting.Plural(removed, "bug"))
+	}
 	for _, name := range missedBug.FindAllStringSubmatch(o.text, -1) {
 		fmt.Fprintf(&b, "It did not find `%s`.\n", name[1])
 	}
-	b.WriteString("\n" + o.plantedPackages()) // too long for the summary, which takes the first paragraph
+	b.WriteString("\n" + plantedPackages(packages)) // too long for the summary, which takes the first paragraph
 	b.WriteString("\n| planted in | bugs found | seeds needed, median | seeds needed, maximum |\n|---|--:|--:|---|\n")
 	for _, part := range slices.Sorted(maps.Keys(parts)) {
 		all := parts[part]
@@ -306,11 +342,7 @@ func (o *output) bugs() string {
 }
 
 // plantedPackages returns a line that counts the found bugs by the package of their first change.
-func (o *output) plantedPackages() string {
-	counts := map[string]int{}
-	for _, folder := range o.find(` in ([\w/]+)/\w+\.go: found by `) {
-		counts[folder]++
-	}
+func plantedPackages(counts map[string]int) string {
 	var each []string
 	for _, folder := range slices.Sorted(maps.Keys(counts)) {
 		each = append(each, fmt.Sprintf("`%s` (%d)", folder, counts[folder]))
