@@ -59,4 +59,33 @@
 //   - watch.go, applywatch.go: stalled disks, peers and state machines
 //   - unreadable.go: frames that a leader can't read back for a peer
 //   - invariants.go, invariants_on.go, invariants_off.go: the checks after each round
+//
+// # Paths that cross packages
+//
+//   - A write: live/write.go adds it to the proposal queue. In a later round, proposals.go takes it
+//     from there, consensus/replication_leader.go assigns its log ID, and consensus/commit.go
+//     commits it. apply.go gives it to the pipeline.Applier, which also passes on the log's time.
+//   - A read: live/read.go collects reads, reads.go makes one request for many, and
+//     consensus/read.go asks the quorum.
+//   - A change of members: engine/membership.go has the edits, change.go waits for new voters, and
+//     consensus/change.go proposes it.
+//   - An unreadable entry: unreadable.go sends the peer a snapshot instead, snapshots/heal.go purges
+//     the entry, and wal/salvage.go deletes the damaged file.
+//
+// # When results differ
+//
+// docs/design.md, "Records of results", says why nodes compare their results. The rules are:
+//
+//   - A member that differs withholds its state, and keeps voting. It offers no new version, since
+//     a raised version would bar the previous program.
+//   - The verdict is stored, because a state on disk is not replayed. It ends with a peer's state,
+//     if the same record agrees after a restart, or with an acceptance in the log. That one entry
+//     serves all nodes, their restarts and their replacements.
+//   - Results count as varying by design only if two members with the leader's executable also
+//     differ from each other, in entries that are new to them. Followers that agree with each other
+//     may share a new rule, and nodes that begin a new rule at different entries differ anyway.
+//   - gob is summed without its numbers for types, which depend on what else the process has
+//     encoded.
+//   - An empty member gets the snapshot, unless Keep is set and no version was retired. Today's
+//     program may be unable to repeat what the first entries did.
 package replica

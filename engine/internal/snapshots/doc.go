@@ -35,4 +35,8 @@
 //   - entry.go, collect.go, restore.go: states that are restored into a running cluster through the
 //     log
 //   - state.go: progress for status and metrics
+//
+// The core asks for a transfer (consensus/snapshot_leader.go) if a follower needs purged entries,
+// has lost its own snapshot, or applies too slowly. send.go then chooses the newest snapshot, and
+// package shipment sends it in pieces.
 package snapshots
