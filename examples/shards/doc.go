@@ -10,7 +10,7 @@
 //
 //	colour=blue      writes a value, through the leader of the key's group
 //	colour           reads it
-//	load colour      writes to a key for 20 seconds
+//	load colour      writes to a key for 20 seconds, with 256 asynchronous writes in flight
 //	busy             lists this host's shards, the busiest first
 //	move 2 3 4       moves shard 2 from host 3 to host 4
 //	create new       opens a shard with an unused number N on this host, for keys such as @N/size

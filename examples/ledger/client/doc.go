@@ -7,6 +7,18 @@
 // After an error that wraps [ErrUnknown], the transfer may have been paid, or may still be. After
 // any other, it never is. A [PendingError] lets the caller wait for the outcome.
 //
+// The client backs off when it is refused, and repeats a request at another node after a second of
+// silence. That timeout doubles each time it expires, up to 6 s. A caller that leaves withdraws its
+// transfer, unless an attempt may have paid it, so an outage leaves at most one request of each
+// session pending.
+//
+// If you add a retry library, make it stop at ErrUnknown and return that error. If an interceptor
+// returns a list of errors, the call counts as unpaid only if every error in it says so. An error
+// with an Is or As method, and with no list or status of its own, counts as unknown.
+//
+// [Session] is faster for many transfers at once. Serials are kept only in memory: to survive your
+// own crash, store each request before you send it, and follow "Retries" in the ledger's README.
+//
 // Each layer can be used without those above it:
 //
 //	client.go   Client joins the transfers of many goroutines into requests, which sender.go sends
