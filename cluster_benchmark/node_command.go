@@ -54,7 +54,7 @@ Numbers are decimal, as in profiles: 010 is 10. More keys:
   stages        on or off: measure the stages of writes; by default on
   http          host:port for /metrics (Prometheus), /readyz and /livez, which answer 200, or 503 and the reason; by default none
   certificate, key, authorities
-                PEM files for mutual TLS with peers and clients; netio/README.md says what they must name. A run then needs --identity,
+                PEM files for mutual TLS with peers and clients; docs/security.md says what they must name. A run then needs --identity,
                 one file with all three for a client.
 
 Without certificates nothing is authenticated and nothing is encrypted: anyone who reaches the ports can destroy the cluster. Addresses beyond

@@ -97,7 +97,7 @@ func TestDefaultsInComments(t *testing.T) {
 }
 
 // TestDefaultsInPages: a default that directly follows its field in the manual is the real one, and
-// so is each number in the tables of docs/configuration.md whose row names a field with a default.
+// so is each number under "Settings" in docs/deployment.md whose row names a field with a default.
 func TestDefaultsInPages(t *testing.T) {
 	t.Parallel()
 	defaults, checked := numericDefaults(t), 0
@@ -125,8 +125,16 @@ func TestDefaultsInPages(t *testing.T) {
 		for _, text := range statedDefault.FindAllString(strings.Join(strings.Fields(string(page)), " "), -1) {
 			check(path, text)
 		}
-		for line := range strings.Lines(string(page)) {
-			if filepath.Base(path) == "configuration.md" && strings.HasPrefix(line, "|") {
+		if filepath.Base(path) != "deployment.md" {
+			continue
+		}
+		_, settings, found := strings.Cut(string(page), "\n## Settings\n")
+		if !found {
+			t.Errorf("%s has no section Settings", path)
+		}
+		settings, _, _ = strings.Cut(settings, "\n## ")
+		for line := range strings.Lines(settings) {
+			if strings.HasPrefix(line, "|") {
 				check(path, line)
 			}
 		}

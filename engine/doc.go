@@ -49,10 +49,10 @@
 // The repository has a complete program in examples/embed, and a manual:
 //
 //   - docs/guide.md shows how to use this package.
-//   - docs/configuration.md says which fields of [Config] matter.
-//   - docs/deployment.md covers disks, processors, memory, ports and systemd.
+//   - docs/deployment.md says which fields of [Config] matter, and covers disks, memory and networks.
+//   - docs/security.md covers certificates and tokens.
 //   - docs/operations.md explains how to operate a cluster with the command engine/millrace.
-//   - docs/backup.md covers backups and restores, and docs/logs.md alerts and log lines.
+//   - docs/backup.md covers backups and restores.
 //   - docs/groups.md shows how to run several groups on a [Host].
 //   - docs/compatibility.md covers upgrades.
 //   - docs/design.md explains how the protocol differs from the Raft paper.

@@ -9,7 +9,9 @@ import (
 // see docs/compatibility.md.
 //
 // A cluster also has a level, which all of its members must support. A leader raises it to 6 after
-// its first commit, and appends no command before that.
+// its first commit, and appends no command before that. This holds for new, stored, imported and
+// recovered clusters. Commands that an older version wrote below level 6 have no digest, and no
+// record of their results. Calls that wait for a node below the level return a [LevelError].
 //
 // A new version in the handshake would cut off older nodes, so nodes announce their level instead.
 // They do so after every broken connection, since a peer may have restarted as another version.

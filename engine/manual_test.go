@@ -13,7 +13,7 @@ import (
 // run.
 var _ = []func(){openWithTLS, createGroup}
 
-// A node with certificates; netio/README.md shows how to create them.
+// A node with certificates; docs/security.md shows how to create them.
 func openWithTLS() {
 	cfg := engine.Config{
 		NodeID: 1, ClusterID: "prod", Dir: "data", Listen: "10.0.0.1:7001",

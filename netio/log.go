@@ -80,6 +80,7 @@ func (t *TCP) reportShortage(err error) bool {
 		return false
 	}
 	t.report.report(slog.LevelError, "shortage",
-		"out of file descriptors or memory for connections to peers; trying again", "listen", t.Addr(), "error", err)
+		"out of file descriptors or memory for connections to peers; trying again; raise ulimit -n, and look for a leak",
+		"listen", t.Addr(), "error", err)
 	return true
 }

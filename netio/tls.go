@@ -13,13 +13,23 @@ import (
 	"github.com/millrace/millrace/internal/trust"
 )
 
-// TLS selects the certificates for mutual TLS 1.3 between nodes. README.md says how to create them,
-// and how to introduce TLS without an outage.
+// TLS selects the certificates for mutual TLS 1.3 between nodes. docs/security.md says how to
+// create them, and how to introduce TLS without an outage.
+//
+// Prefer elliptic curves: with RSA keys, each new connection costs several times as much CPU time.
+// If a certificate has an extended key usage, it must include both serverAuth and clientAuth.
+//
+// The manual's certificates are valid X.509-SVIDs, so other software that uses SPIFFE accepts them.
+// Unlike SPIFFE, nodes also accept a certificate with several URIs, for several nodes or clusters,
+// and a cluster ID with characters that must be escaped in a URL.
 type TLS struct {
 	// Certificate, Key and Authorities are PEM files: this node's certificate, followed by
 	// intermediate ones if there are any; its private key; and the certificates of all accepted
 	// authorities, including its own. The certificate names the node by a URI among its subject
 	// alternative names: spiffe://DOMAIN/millrace/CLUSTER/peer/NODE, with any DOMAIN.
+	//
+	// The files are in UTF-8, with LF or CRLF line endings, and the key has no passphrase. If one
+	// is unusable at the start, the error names the file and the problem.
 	//
 	// The node checks the files every two seconds and uses new ones for new connections. If they
 	// can't be used, it logs why and keeps the old ones.
@@ -28,13 +38,19 @@ type TLS struct {
 	// Certificates or both GetCertificate and GetClientCertificate, which may return a different
 	// certificate for each connection. ClientCAs defaults to RootCAs.
 	//
+	// Renew certificates with those two functions. They take precedence over Certificates, and if
+	// only one is set, it serves both directions. If a function fails or returns a certificate for
+	// another name, the node warns, and uses the first of Certificates. GetConfigForClient applies
+	// only to incoming connections, so it can't renew a certificate by itself.
+	//
 	// With InsecureSkipVerify and without RootCAs, VerifyConnection or VerifyPeerCertificate must
 	// verify the certificates of both incoming and outgoing connections; use that for authorities
 	// that change. Certificates name nodes by the URI above in any case. Host names are ignored.
 	Config *tls.Config
 	// AllowPlain is for moving a cluster from plain connections to TLS or back: the node accepts
 	// both kinds, and connects without TLS to peers that don't accept it. Since that protects
-	// nothing, a listen address beyond loopback then needs Insecure.
+	// nothing, a listen address beyond loopback then needs Insecure. No plain connection is left
+	// once [Stats].ConnectionsTLS equals the sum of ConnectionsIn and ConnectionsOut.
 	AllowPlain bool
 }
 

@@ -58,8 +58,18 @@
 // # With many cores
 //
 // The lock of the proposal queue, the loop, the log's writer and the applier each run on one core
-// at a time, so the slowest of them bounds a group's rate. "Sizing" in docs/deployment.md has a
-// projection. Compression is spread over the cores; see helpers.go.
+// at a time, so the slowest of them bounds a group's rate. For small writes that is the
+// applier, which also wakes the callers or runs their callbacks. For forwarded writes it is each
+// follower's loop. A host has one log writer, and one stream to each peer, for all its groups.
+// Compression is spread over the cores; see helpers.go.
+//
+// "Sizing" in docs/deployment.md projects a group's limit from each part's share of a CPU profile:
+//
+//	./bench.sh run one-in-flight --processes --connections 0 --gomaxprocs 1 --stages off \
+//		--out /dev/shm/millrace --cpuprofile DIR --clients 2048
+//
+// Add --sessions or --write-at follower for the other blocking calls. For callbacks, use --clients
+// 256 --inflight 16, and for batches --clients 64 --batch 256.
 //
 // # Ownership
 //

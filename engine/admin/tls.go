@@ -20,7 +20,7 @@ import (
 //	...
 //	err = web.ServeTLS(listener, "", "")
 //
-// The server uses the same certificates as the nodes; netio/README.md explains how to create them,
+// The server uses the same certificates as the nodes; docs/security.md explains how to create them,
 // also for clients. Like the node, it uses renewed files for new connections. The node logs any
 // problem with them. Without cfg.TLS, TLS returns an error.
 func TLS(cfg engine.Config) (*tls.Config, error) {

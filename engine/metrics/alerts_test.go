@@ -44,6 +44,15 @@ func TestAlerts(t *testing.T) {
 	for _, title := range regexp.MustCompile(`(?m)^##+ (.*)$`).FindAllStringSubmatch(string(page), -1) {
 		sections["#"+strings.ReplaceAll(strings.ToLower(title[1]), " ", "-")] = true
 	}
+	// Operators keep the file of a release, so its links must work even if this file has dropped them.
+	for _, section := range []string{
+		"#busy-processors", "#full-disk", "#hosts-with-many-groups", "#log-lines-at-level-error", "#lost-disk",
+		"#lost-quorum", "#overload", "#replace-a-node", "#restored-disk",
+	} {
+		if !sections[section] {
+			t.Errorf("the alerts of 0.19 name %s, which docs/operations.md doesn't have", section)
+		}
+	}
 	seen := map[string]bool{}
 	for _, group := range file.Groups {
 		for _, r := range group.Rules {

@@ -53,7 +53,8 @@
 //	import                 Import or ImportHost
 //
 // "millrace help COMMAND" explains each command with its flags, and "millrace completion" prints a
-// script that completes them in a shell.
+// script that completes them in a shell. "millrace help connections" covers HTTPS and proxies, and
+// "millrace help limits" the sizes that the command accepts.
 //
 // Results go to standard output, as text or with --json as JSON lines; progress, warnings and
 // errors go to standard error. Exit codes:
@@ -66,5 +67,5 @@
 // Read main.go first, then a file for each command. cluster.go finds and asks the nodes of a
 // running cluster, with request.go, network.go, token.go and limits.go. describe.go turns what the
 // engine returns about files into output, and text.go escapes it. stuck.go finds leaders that commit
-// nothing.
+// nothing. topics.go has the help that belongs to no single command.
 package main

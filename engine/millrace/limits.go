@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/engine/admin"
 )
 
-// The limits of what the command reads from servers; docs/operations.md states them. Whatever
+// The limits of what the command reads from servers; [limitsTopic] states them. Whatever
 // listens at an address may answer, and a few bytes of JSON can decode to hundreds.
 const (
 	headerBytesMax   = 1 << 20

@@ -152,7 +152,7 @@ func TestDialEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// useOwnTLS puts the program's own mutual TLS below a node; netio/README.md shows it.
+// useOwnTLS puts the program's own mutual TLS below a node; docs/security.md shows it.
 func useOwnTLS(cfg *engine.Config, port net.Listener, certFile, keyFile, caFile string) error {
 	own, err := tls.LoadX509KeyPair(certFile, keyFile)
 	if err != nil {

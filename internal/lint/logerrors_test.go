@@ -80,8 +80,13 @@ func errorMessages(f *ast.FuncDecl) (messages []string) {
 // listedMessages finds a row of the table of messages.
 var listedMessages = regexp.MustCompile("(?m)^\\| `(.+?)` \\|")
 
-// checkErrorMessages: the page has a row for each constant message that the folders log at level
-// error, and for no other.
+// remedy matches a clause that tells the operator what to do. It begins with one of these verbs,
+// possibly after a condition.
+var remedy = regexp.MustCompile(`[:;] (if [^,]+, )?(check|compare|correct|decide|delete|free|give|move|open|raise|replace|report|restart|see|stop|upgrade|use) `)
+
+// checkErrorMessages: each constant message that the folders log at level error says what to do, or
+// has a row on the page. A row names a whole message, or its part before a colon or semicolon, and
+// the page has no other rows.
 func checkErrorMessages(t *tree, page string, folders ...string) []string {
 	var problems []string
 	listed, used := map[string]bool{}, map[string]bool{}
@@ -94,29 +99,33 @@ func checkErrorMessages(t *tree, page string, folders ...string) []string {
 			return
 		}
 		for _, message := range errorMessages(f) {
-			if !listed[message] && !used[message] {
-				problems = append(problems, fmt.Sprintf("%s: logs %q at level error; say in the table of docs/logs.md what an operator does about it", t.at(f), message))
+			beginning := message
+			if end := strings.IndexAny(message, ":;"); end >= 0 && !listed[message] {
+				beginning = message[:end]
 			}
-			used[message] = true
+			if !listed[beginning] && !remedy.MatchString(message) {
+				problems = append(problems, fmt.Sprintf("%s: logs %q at level error; say in the message what an operator does about it", t.at(f), message))
+			}
+			used[beginning] = true
 		}
 	})
 	for message := range listed {
 		if !used[message] {
-			problems = append(problems, fmt.Sprintf("docs/logs.md: nothing logs %q at level error; remove the row, or correct it", message))
+			problems = append(problems, fmt.Sprintf("docs/operations.md: nothing logs %q at level error; remove the row, or correct it", message))
 		}
 	}
 	slices.Sort(problems)
 	return problems
 }
 
-// monitoringSection returns the text below a heading of docs/logs.md.
-func monitoringSection(t *testing.T, heading string) string {
+// operationsSection returns the text below a heading of docs/operations.md.
+func operationsSection(t *testing.T, heading string) string {
 	t.Helper()
-	_, text, found := strings.Cut(readText(t, "docs/logs.md"), "\n## "+heading+"\n")
+	_, text, found := strings.Cut(readText(t, "docs/operations.md"), "\n### "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/logs.md has no section %q", heading)
+		t.Fatalf("docs/operations.md has no section %q", heading)
 	}
-	text, _, _ = strings.Cut(text, "\n## ")
+	text, _, _ = strings.Cut(text, "\n#")
 	return text
 }
 
@@ -131,22 +140,46 @@ func TestListedWarningsExist(t *testing.T) {
 		}
 	})
 	all := strings.Join(texts, "\n")
-	rows := listedMessages.FindAllStringSubmatch(monitoringSection(t, "Warnings"), -1)
+	rows := listedMessages.FindAllStringSubmatch(operationsSection(t, "Warnings"), -1)
 	if len(rows) == 0 {
-		t.Fatal("docs/logs.md lists no warnings")
+		t.Fatal("docs/operations.md lists no warnings")
 	}
 	for _, row := range rows {
 		for phrase := range strings.SplitSeq(row[1], "`, `") {
 			if !strings.Contains(all, phrase) {
-				t.Errorf("docs/logs.md: no message contains %q; remove it, or correct it", phrase)
+				t.Errorf("docs/operations.md: no message contains %q; remove it, or correct it", phrase)
 			}
 		}
 	}
 }
 
 func TestErrorMessagesAreExplained(t *testing.T) {
-	table := monitoringSection(t, "Log lines at level error")
+	table := operationsSection(t, "Log lines at level error")
 	report(t, checkErrorMessages(module(t), table, "codec", "internal", "pipeline", "wal", "netio", "engine"))
+}
+
+// namedSection finds a reference to the manual in a message.
+var namedSection = regexp.MustCompile(`[Ss]ee "([^"]+)" in (docs/\w+\.md)`)
+
+// TestMessagesNameRealSections: the sections to which messages send an operator exist.
+func TestMessagesNameRealSections(t *testing.T) {
+	h, found := module(t), 0
+	h.code(func(s source, n ast.Node) {
+		literal, ok := n.(*ast.BasicLit)
+		if !ok {
+			return
+		}
+		text, _ := constant(literal)
+		for _, m := range namedSection.FindAllStringSubmatch(text, -1) {
+			found++
+			if heading, page := m[1], m[2]; !strings.Contains(readText(t, page), "# "+heading+"\n") {
+				t.Errorf("%s: %s has no section %q", h.at(n), page, heading)
+			}
+		}
+	})
+	if found < 10 {
+		t.Errorf("found only %d references; the pattern no longer matches them", found)
+	}
 }
 
 // metricNames finds the names of metrics.
@@ -155,7 +188,7 @@ var metricNames = regexp.MustCompile(`\bmillrace_[a-z_]+`)
 // TestOperationsNamesMetrics: the metrics that the operator's pages name exist.
 func TestOperationsNamesMetrics(t *testing.T) {
 	known := readText(t, "engine/metrics/testdata/names.txt")
-	for _, page := range []string{"operations", "backup", "groups", "logs", "configuration", "compatibility"} {
+	for _, page := range []string{"operations", "backup", "groups", "deployment", "security", "overload", "compatibility"} {
 		for _, name := range metricNames.FindAllString(readText(t, "docs/"+page+".md"), -1) {
 			if !strings.Contains("\n"+known, "\n"+strings.TrimSuffix(name, "_bucket")+" ") {
 				t.Errorf("docs/%s.md: there is no metric %s", page, name)
@@ -174,6 +207,10 @@ func TestSelfErrorMessages(t *testing.T) {
 		calls("in two parts", `log.Error("it "+"broke")`),
 		calls("not logged", `log.Warn("it broke")`, `nothing logs "it broke"`),
 		calls("not listed", `log.Error("it broke"); log.Error("it burns")`, `logs "it burns"`),
+		calls("listed by its beginning", `log.Error("it broke: nothing works")`),
+		calls("only begins alike", `log.Error("it broke"); log.Error("it broke again")`, `logs "it broke again"`),
+		calls("with a remedy", `log.Error("it broke"); log.Error("it burns: stop it"); log.Error("it smokes; if that recurs, check it")`),
+		calls("with a mere cause", `log.Error("it broke"); log.Error("it burns: it stops now")`, `logs "it burns: it stops now"`),
 		calls("by level", `r.report(slog.LevelError, "key", "it broke"); log.Log(ctx, slog.LevelError, "it burns")`, `logs "it burns"`),
 		calls("by a variable", `words := "it broke"; if x { words = "it burns" }; log.Error(words)`, `logs "it burns"`),
 		calls("with its level", `level, words := slog.LevelWarn, "fine"; if x { level, words = slog.LevelError, "it broke" }; log.Log(ctx, level, words)`),

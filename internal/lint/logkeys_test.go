@@ -47,17 +47,17 @@ func loggedKeys(n ast.Node) (keys []string) {
 	return keys
 }
 
-// listedKeys finds a row of the table of keys.
-var listedKeys = regexp.MustCompile("(?m)^\\| (`.+?`) \\|")
+// listedKeys finds an item of the list of keys in a comment.
+var listedKeys = regexp.MustCompile(`(?m)^//   - ([a-z_, ]+): `)
 
-// checkLogKeys: the folders log with exactly the keys listed on the page, so that the same thing
+// checkLogKeys: the folders log with exactly the keys listed in the comment, so that the same thing
 // has the same key everywhere.
-func checkLogKeys(t *tree, page string, folders ...string) []string {
+func checkLogKeys(t *tree, comment string, folders ...string) []string {
 	var problems []string
 	known, used := map[string]bool{}, map[string]bool{}
-	for _, row := range listedKeys.FindAllStringSubmatch(page, -1) {
-		for key := range strings.SplitSeq(row[1], ", ") {
-			known[strings.Trim(key, "`")] = true
+	for _, item := range listedKeys.FindAllStringSubmatch(comment, -1) {
+		for key := range strings.SplitSeq(item[1], ", ") {
+			known[key] = true
 		}
 	}
 	t.code(func(s source, n ast.Node) {
@@ -67,25 +67,25 @@ func checkLogKeys(t *tree, page string, folders ...string) []string {
 		for _, key := range loggedKeys(n) {
 			used[key] = true
 			if !known[key] {
-				problems = append(problems, fmt.Sprintf("%s: logs with the key %q; use one from docs/logs.md, or add it there", t.at(n), key))
+				problems = append(problems, fmt.Sprintf("%s: logs with the key %q; use one from engine/logging.go, or add it there", t.at(n), key))
 			}
 		}
 	})
 	for key := range known {
 		if !used[key] {
-			problems = append(problems, fmt.Sprintf("docs/logs.md: nothing is logged with the key %q; remove it", key))
+			problems = append(problems, fmt.Sprintf("engine/logging.go: nothing is logged with the key %q; remove it", key))
 		}
 	}
 	return problems
 }
 
 func TestSelfLogKeys(t *testing.T) {
-	const page = "| `peer`, `leader` | which node |\n"
+	const comment = "//   - peer, leader: which node\n"
 	calls := func(calls string) map[string]string {
 		return map[string]string{"x/a.go": "package x\nfunc f() {\n" + calls + "\n}\n"}
 	}
 	const both = `log.Info("words", "peer", 1, "leader", 2);`
-	runSelfTests(t, func(h *tree) []string { return checkLogKeys(h, page, "x") },
+	runSelfTests(t, func(h *tree) []string { return checkLogKeys(h, comment, "x") },
 		selfTest{"listed", calls(both), nil},
 		selfTest{"not listed", calls(both + `log.Log(ctx, level, "words", "by", 1)`), []string{`key "by"`}},
 		selfTest{"in a list", calls(both + `args := []any{"peer", 1}; args = append(args, "other", 2)`), []string{`key "other"`}},

@@ -250,5 +250,5 @@ func TestNoEnvironment(t *testing.T) {
 	report(t, checkEnvironment(module(t), "codec", "pipeline", "wal", "netio", "engine"))
 }
 func TestLogKeys(t *testing.T) {
-	report(t, checkLogKeys(module(t), monitoringSection(t, "Attributes"), "codec", "internal", "pipeline", "wal", "netio", "engine"))
+	report(t, checkLogKeys(module(t), readText(t, "engine/logging.go"), "codec", "internal", "pipeline", "wal", "netio", "engine"))
 }

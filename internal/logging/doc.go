@@ -1,5 +1,5 @@
 // Package logging makes log records look the same in every slog handler. A plain JSON handler would
 // show a role as a number, a log id as an object and a duration in nanoseconds.
 //
-// docs/logs.md lists the keys; a test in the module's root checks all log calls against it.
+// engine/logging.go lists the keys; a test in internal/lint checks all log calls against it.
 package logging

@@ -107,6 +107,7 @@ func (c *Credentials) isOwn(found *tls.Certificate) error {
 func (c *Credentials) reportFixed(err error) {
 	now := time.Now().UnixNano()
 	if last := c.fixedAt.Load(); (last == 0 || now-last >= int64(fallbackInterval)) && c.fixedAt.CompareAndSwap(last, now) {
-		c.log.Warn("TLS.Config's function returned no certificate for this node; using the first of its Certificates", "error", err)
+		c.log.Warn("TLS.Config's function returned no certificate for this node; using the first of its Certificates; "+
+			"correct the function", "error", err)
 	}
 }

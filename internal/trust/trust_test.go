@@ -409,7 +409,7 @@ func TestLookTakesWhatIsGood(t *testing.T) {
 // resulting files.
 func TestDocumentedCommands(t *testing.T) {
 	t.Parallel()
-	page := string(must[[]byte](t)(os.ReadFile("../../netio/README.md")))
+	page := string(must[[]byte](t)(os.ReadFile("../../docs/security.md")))
 	var commands strings.Builder
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(page, -1) {
 		commands.WriteString(block[1])

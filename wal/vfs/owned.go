@@ -241,7 +241,7 @@ func (o *Owned) checkOwner() error {
 		return nil
 	}
 	if outsideContainer(owner) {
-		o.logger.Warn("the data directory belongs to a user outside this container", "dir", o.dir)
+		o.logger.Warn("the data directory belongs to a user outside this container; give it to the user that runs the node", "dir", o.dir)
 		return nil
 	}
 	if made, err := o.ownerOfNew(); err != nil || made != owner {

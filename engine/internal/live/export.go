@@ -63,7 +63,7 @@ func (srv *Server) exportTo(
 		}
 
 		damaged++
-		srv.loop.Logs.Snapshots.Error("snapshot is damaged and will not be exported",
+		srv.loop.Logs.Snapshots.Error(`snapshot is damaged and will not be exported; see "Damaged snapshots" in docs/operations.md`,
 			"snapshot", info.Base.ID, "error", err)
 		asideErr := srv.loop.Snapshots.SetAside(info, err)
 		if asideErr != nil && !errors.Is(asideErr, snapshot.ErrNotHeld) {

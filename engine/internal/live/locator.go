@@ -86,7 +86,7 @@ func (l *locator) logMistake(id codec.NodeID, err error) {
 	}
 	l.mu.Unlock()
 	if due {
-		l.log.Warn("Config.PeerAddress returned no usable address for a peer; using the one in the membership",
+		l.log.Warn("Config.PeerAddress returned no usable address for a peer; using the one in the membership; correct the function",
 			"peer", id, "error", err)
 	}
 }

@@ -73,7 +73,8 @@ func (l *loop) logOpen() {
 // logClosed logs the end of the node.
 func (l *loop) logClosed() {
 	if err := l.srv.logErr; err != nil {
-		l.Logs.API.Error("node is closed, but the end of its log may not be on disk", "error", err)
+		l.Logs.API.Error("node is closed, but the end of its log may not be on disk; "+
+			"no acknowledged write is lost; check the disk and the kernel's log", "error", err)
 		return
 	}
 	l.Logs.API.Info("node is closed", "last", l.Member.Core().Status().LastLog.Index)
@@ -129,9 +130,10 @@ func (l *loop) logFailure(err error) {
 	msg := "node stops"
 	switch {
 	case errno.DiskFull(err):
-		msg = "node stops because its disk is full: free some space, then restart it"
+		msg = `node stops because its disk is full: free some space, then restart it; see "Full disk" in docs/operations.md`
 	case errors.Is(err, wal.ErrPoisoned) && !errno.Held(err):
-		msg = "node stops because a write to its disk failed: check the disk, then restart the node"
+		msg = "node stops because a write to its disk failed: check the disk, then restart the node; " +
+			`if the kernel's log shows a broken disk, see "Lost disk" in docs/operations.md`
 	}
 	log.Error(msg, append([]any{"error", err}, snapshots.StackOf(err)...)...)
 }

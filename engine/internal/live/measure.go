@@ -114,7 +114,7 @@ func (srv *Server) Pause(ctx context.Context, fn func(*consensus.Core)) error {
 		began := time.Now()
 		defer func() {
 			if took := time.Since(began); took > srv.Config.HeartbeatInterval {
-				srv.Config.Logs.API.Warn("an Inspect callback blocked the node", "waited", took)
+				srv.Config.Logs.API.Warn("an Inspect callback blocked the node; move the slow work out of the callback", "waited", took)
 			}
 		}()
 		fn(srv.loop.Member.Core())

@@ -69,7 +69,9 @@ func (l *loop) findSelfCall(at position) {
 		err := fmt.Errorf("%s hangs: its state machine or a SubmitAsync callback calls the node, which waits for them to return; "+
 			"hand that call to another goroutine", l.srv.Name())
 		l.selfCalls.found.Store(&selfCall{at, err})
-		l.Logs.StateMachine.Error("the state machine or a callback calls its own node, and waits for itself", "error", err, "stack", stack)
+		l.Logs.StateMachine.Error("the state machine or a callback calls its own node, and waits for itself: "+
+			"move the call in the stack to another goroutine, since a restart would replay the entry",
+			"error", err, "stack", stack)
 	}
 }
 

@@ -145,7 +145,8 @@ func CheckMachine(sm contract.StateMachine, entryTime time.Duration, log *slog.L
 		misses = append(misses, miss)
 	}
 	if len(misses) > 0 {
-		log.Warn("the state machine nearly implements an interface of package engine",
+		log.Warn("the state machine nearly implements an interface of package engine; "+
+			"correct the named methods, which are not used until then",
 			"state_machine", t.String(), "error", joinMisses(misses))
 	}
 	return nil

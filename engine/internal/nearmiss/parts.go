@@ -117,7 +117,8 @@ func (p part) warn(value any, log *slog.Logger) {
 			"says what is lost without each", strings.Join(hidden, ", "), nameOf(hiddenIn)))
 	}
 	if len(problems) > 0 {
-		log.Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods",
+		log.Log(context.Background(), level, "a custom log or transport hides or nearly implements optional methods; "+
+			"correct the named methods, which are not used until then",
 			"type", t.String(), "error", strings.Join(problems, "; "))
 	}
 }

@@ -51,7 +51,9 @@ func (t *Table) reject(p *peer, kind Conflict, divergedAt codec.LogID) (isNew bo
 	isNew = p.conflict.raise(kind, err)
 	var line event.Notice
 	if isNew {
-		line = event.Error("peer belongs to another cluster of the same name", "peer", p.id, "error", err)
+		line = event.Error("peer belongs to another cluster of the same name: "+
+			"decide which cluster is right, and add the other's nodes to it with empty directories and new IDs",
+			"peer", p.id, "error", err)
 	}
 	t.member.Notice(line.And(contract.PeerRefused{Peer: p.id, Cause: err}))
 	if kind == Diverged {

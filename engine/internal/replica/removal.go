@@ -105,7 +105,9 @@ func (rm *removal) leaderRefused() {
 // from [control.GroupGone] answers.
 func (rm *removal) learn(at codec.LogID, from codec.NodeID) {
 	rm.removed = &contract.RemovedError{Node: rm.r.cfg.Node, LogID: at, Group: rm.r.cfg.GroupInErrors}
-	rm.r.notice(event.Warn("this node was removed from its cluster", "peer", from, "entry", at).And(contract.Removed{LogID: at}))
+	rm.r.notice(event.Warn("this node was removed from its cluster; "+
+		"stop it; to add it again, give it an empty directory and a new ID",
+		"peer", from, "entry", at).And(contract.Removed{LogID: at}))
 	rm.r.requestRound() // callers no longer wait for a leader
 }
 

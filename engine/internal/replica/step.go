@@ -161,7 +161,7 @@ func (r *Replica) reportElection(e *consensus.Event) {
 	line := event.Debug("election started", args...)
 	switch {
 	case e.Ended:
-		line = event.Warn("the leader's process has ended, starting an election", args...)
+		line = event.Warn("the leader's process has ended, starting an election; read the end of that node's log", args...)
 	case e.Peer != 0:
 		line = event.Warn("leader is not responding, starting an election: check whether it is down, paused or unreachable", args...)
 	}
@@ -182,7 +182,8 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		changed.Cause = r.noteRole(e)
 		line := event.Debug("role changed", "vote", changed.Vote, "role", changed.Now)
 		if changed.Cause != nil {
-			line = event.Warn("leader steps down", "vote", changed.Vote, "error", changed.Cause, "role", changed.Now)
+			line = event.Warn(`leader steps down; if this recurs, see "Leaders keep changing" in docs/operations.md`,
+				"vote", changed.Vote, "error", changed.Cause, "role", changed.Now)
 		}
 		r.notice(line.And(changed))
 	case consensus.TransferStarted:
@@ -201,9 +202,12 @@ func (r *Replica) noteEvent(e *consensus.Event) {
 		}
 		r.table.RecordProgress() // and so tells the peer
 		r.notice(event.Error("peer lost entries that it had acknowledged: its disk lost durable data; it receives nothing more, unless it reports an older "+
-			"copy of its data directory", "peer", e.Peer, "index", event.UnlessZero(lost.Match)).And(lost))
+			`copy of its data directory; see "Log lines" in docs/operations.md`,
+			"peer", e.Peer, "index", event.UnlessZero(lost.Match)).And(lost))
 	case consensus.PeerDisagrees:
-		r.notice(event.Warn("dropping messages of a peer with another vote mode", "peer", e.Peer, "error", ErrOtherMode).Rarely())
+		r.notice(event.Warn("dropping messages of a peer with another vote mode, "+
+			"which is in a second cluster of this name: decide which cluster is right, and add the other's nodes to it with empty directories and new IDs",
+			"peer", e.Peer, "error", ErrOtherMode).Rarely())
 	default:
 		panic(fmt.Sprintf("BUG: unknown event %d of the core", e.Kind))
 	}

@@ -86,7 +86,9 @@ func (d *diskWatch) round() {
 		}
 		d.stalled, d.recheck = true, timer{}
 		d.since = now.Add(-waits)
-		d.r.notice(event.Warn("disk has stalled: it has flushed nothing", "waited", waits).And(contract.DiskStalled{Waits: waits}))
+		d.r.notice(event.Warn("disk has stalled: it has flushed nothing; "+
+			"check the disk and the kernel's log, or raise DiskStallTimeout if such pauses are normal",
+			"waited", waits).And(contract.DiskStalled{Waits: waits}))
 	case d.stalled && waits < time.Duration(now-d.since):
 		// The current wait is shorter than the stall, so the disk has made progress.
 		d.stalled = false
@@ -193,7 +195,9 @@ func (s *silenceWatch) checkLeader() {
 	waited := time.Duration(r.now - s.leaderlessSince)
 	s.warned = true
 	s.warnAt = r.now.Add(waited) // the intervals double
-	r.notice(event.Warn("no contact with a leader; writes are failing", "waited", event.UnlessZero(waited), "awaits", s.status().Awaits()))
+	r.notice(event.Warn("no contact with a leader; writes are failing; "+
+		`check the network if the other nodes have one, or else see "Lost quorum" in docs/operations.md`,
+		"waited", event.UnlessZero(waited), "awaits", s.status().Awaits()))
 }
 
 // noteLeaderMessage notes that the leader from before the restart still leads.
@@ -218,7 +222,8 @@ func (s *silenceWatch) noteHeard() {
 // notePause reports a pause of this member, which others may have taken for dead. It restarts the
 // checks, since the peers' silence meanwhile is unknown.
 func (s *silenceWatch) notePause(waited time.Duration) {
-	s.r.notice(event.Warn("node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it",
+	s.r.notice(event.Warn("node was paused: its process or machine was suspended or got no CPU time, or a callback blocked it; "+
+		"check for swapping, CPU limits and busy processors",
 		"waited", waited))
 	s.nextCheck = s.r.now.Add(silentTimeouts * s.r.cfg.ElectionTimeoutMax)
 }

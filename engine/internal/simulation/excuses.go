@@ -9,7 +9,7 @@ import (
 
 // Raft relies on each node's disk for three promises. A disk that is restored from an older copy
 // breaks some of them, and the engine can't notice that while other nodes are out of reach
-// (docs/data.md). No check is ever switched off for that. When a check fails, the run goes on only
+// (docs/operations.md). No check is ever switched off for that. If one fails, the run goes on only
 // if a certain node has forgotten the promise that would have prevented it, and something has kept
 // it from another node since, or no voter is left with the entry.
 
@@ -155,7 +155,7 @@ func (k *checker) excusesEntry(nodes, electors []*node, e ghostEntry) bool {
 // hasVoterWith reports whether a voter that counts has an entry on its disk. If not, nobody can
 // bring it back. A node is a voter if it takes itself for one, or has yet to learn that it is one. A
 // running learner will do too, if it knows that the entry is committed. But a group's only voter
-// goes on without its learners (docs/data.md, "Older copies").
+// goes on without its learners (docs/operations.md, "Older copies").
 func (k *checker) hasVoterWith(e ghostEntry, counts func(*node) bool) bool {
 	return slices.ContainsFunc(k.s.nodes, func(n *node) bool {
 		have := k.seen[n.id] // nil before its first start

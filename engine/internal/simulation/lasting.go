@@ -293,13 +293,13 @@ func (s *run) needsOutsider(healed core) string {
 	case s.limitReached() != LimitNone:
 		return s.limitReached().String()
 	case !slices.ContainsFunc(inCore, hasState):
-		return "none of its voters has a membership and a state" // docs/data.md, "Damaged snapshots"
+		return "none of its voters has a membership and a state" // docs/operations.md, "Damaged snapshots"
 	case !slices.ContainsFunc(inCore, func(n *node) bool { return hasState(n) && !isCutOff(n) }):
 		return "its voters with a state lack entries that the others have purged" // the same section
 	case slices.ContainsFunc(inCore, func(n *node) bool { return n.witness && !supplies(n.status.LastLog) }):
 		return "a witness has an entry that its voters lack" // engine.Config.Witness
 	case slices.ContainsFunc(inCore, waits):
-		return "a floor waits for its operator" // docs/data.md, "Older copies"
+		return "a floor waits for its operator" // docs/operations.md, "Older copies"
 	}
 	return ""
 }

@@ -18,17 +18,17 @@ type Limit uint8
 const (
 	// LimitNone means that the run was not abandoned.
 	LimitNone Limit = iota
-	// LimitImports is that nodes with different imports need each other (docs/data.md, "New
+	// LimitImports is that nodes with different imports need each other (docs/operations.md, "New
 	// clusters").
 	LimitImports
 	// LimitWitness is that a restored disk had the only copy of a witness's last entry
-	// (docs/data.md, "Older copies").
+	// (docs/operations.md, "Older copies").
 	LimitWitness
 	// LimitState is that restored disks had the only sound copies of a damaged snapshot
-	// (docs/data.md, "Older copies").
+	// (docs/operations.md, "Older copies").
 	LimitState
 	// LimitSplit is that restored disks have split the nodes, and no part has a quorum
-	// (docs/data.md, "Older copies").
+	// (docs/operations.md, "Older copies").
 	LimitSplit
 	// LimitStrayLeader is a limit of the simulator, which can't check a leader that began with
 	// files of an earlier cluster.

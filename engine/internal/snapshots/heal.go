@@ -19,7 +19,8 @@ func (g *Group) Heal(upTo codec.Index, cause error) bool {
 	}
 	g.damaged = upTo
 	if canPurge {
-		g.log.Error("an entry in the log can't be read: the node keeps running and replaces it with a snapshot; check the disk",
+		g.log.Error("an entry in the log can't be read: the node keeps running and replaces it with a snapshot; check the disk, "+
+			"and don't restart the node before that snapshot, or Open fails",
 			"index", uint64(upTo), "error", cause)
 	} else {
 		g.log.Error("an entry in the log can't be read, and the state machine takes no snapshots: the node keeps running, "+

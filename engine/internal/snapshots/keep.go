@@ -75,7 +75,9 @@ func (k *keeping) measure(at codec.Index) (use diskUse) {
 		return nil
 	})
 	if err != nil {
-		g.env.Post(func() { g.log.Warn("could not estimate the size of the state", "error", err) })
+		g.env.Post(func() {
+			g.log.Warn("could not estimate the size of the state; correct EstimateStateBytes", "error", err)
+		})
 	}
 	return use
 }

@@ -185,7 +185,8 @@ func (g *Group) noteOutgrown() {
 	switch outgrown := grown > max(usual, written); {
 	case outgrown && !g.outgrown:
 		g.limits.outgrown.Add(1)
-		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete",
+		g.log.Warn("log is growing faster than the snapshot is written; lifting the rate limit until the snapshot is complete; "+
+			"if this recurs, raise SnapshotWriteBytesPerSecond",
 			"index", g.member.Given(), "bytes", grown, "held", written)
 		g.outgrown = true
 	case !outgrown:

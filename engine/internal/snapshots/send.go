@@ -375,7 +375,7 @@ func (ss *sending) startSender(s *send, info snapshot.Info) {
 func (ss *sending) failed(s *send, err error) {
 	g := ss.g
 	to, info := s.to.To, s.info
-	g.log.Warn("snapshot sending failed",
+	g.log.Warn("snapshot sending failed; look for a refusal in the peer's log, or else check the link and this node's disk",
 		"peer", to, "snapshot", info.Base.ID, "held", s.sender.Progress().Held, "error", err)
 	g.env.Tell(contract.SnapshotSendEnded{Peer: to, Snapshot: info.Base.ID, Cause: err})
 	s.stop()
@@ -403,9 +403,9 @@ func (ss *sending) suspect(info snapshot.Info) {
 		if errors.Is(err, snapshot.ErrNotHeld) {
 			return // a newer one is sent
 		}
-		what := "snapshot could not be verified"
+		what := "snapshot could not be verified; check the disk"
 		if Unreadable(err) {
-			what = "snapshot is damaged and will not be sent again"
+			what = `snapshot is damaged and will not be sent again; see "Damaged snapshots" in docs/operations.md`
 			setAsideErr := g.SetAside(info, err)
 			err = errors.Join(err, setAsideErr)
 		}

@@ -243,7 +243,8 @@ func (k *skipping) skipAhead() {
 	}
 	if !k.warned {
 		k.warned = true
-		g.log.Warn("state machine is slower than the writes; skipping ahead by snapshots from the leader until it keeps up",
+		g.log.Warn("state machine is slower than the writes; skipping ahead by snapshots from the leader until it keeps up; "+
+			"check its processors and database, or reduce the writes",
 			"entries", uint64(k.counted-given), "bytes", k.bytes)
 	}
 	g.member.SkipTo(k.counted - (k.counted-given)/2)

@@ -40,7 +40,8 @@ func (s *Storage) watchDamage() {
 		err := s.checkHealable(wal.Damage{Group: id, Last: upTo, Cause: cause})
 		if now := s.cfg.Now(); err != nil && now.Sub(reported) >= damageReportInterval {
 			reported = now
-			s.cfg.WAL.Logger.Error("the log frees no space for any group until a damaged entry is purged", "error", err)
+			s.cfg.WAL.Logger.Error("the log frees no space for any group until a damaged entry is purged; "+
+				`don't restart the host, which would not open; see "Log lines" in docs/operations.md`, "error", err)
 		}
 	})
 }

@@ -77,7 +77,8 @@ func (c *Config) repair(files repair.Node, damage error) (_ *Repair, err error) 
 		cause = earlierCause(result.Reason)
 	}
 	c.WAL.Logger.Error("the log is damaged, so this node joins the cluster again under a new ID; "+
-		"delete the old data once you don't need it", "dir", strings.Join(result.Folders, ", "), "error", cause)
+		`delete the old data once you don't need it; check the disk, and see "Self-repair" in docs/operations.md`,
+		"dir", strings.Join(result.Folders, ", "), "error", cause)
 	done := &Repair{Cause: cause, groups: result.Groups}
 	if len(result.Folders) > 0 {
 		done.Dir = result.Folders[0]

@@ -17,22 +17,22 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// logKeys returns the keys that docs/logs.md lists.
+// logKeys returns the keys that the godoc of [engine.Component] lists.
 func logKeys(t *testing.T) map[string]bool {
 	t.Helper()
-	doc, err := os.ReadFile("../../../docs/logs.md")
+	doc, err := os.ReadFile("../../logging.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(doc), "\n## Attributes\n")
+	_, list, _ := strings.Cut(string(doc), "\n// # Attributes\n")
 	keys := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| (`.+?`) \\|").FindAllStringSubmatch(table, -1) {
-		for key := range strings.SplitSeq(row[1], ", ") {
-			keys[strings.Trim(key, "`")] = true
+	for _, item := range regexp.MustCompile(`(?m)^//   - ([a-z_, ]+): `).FindAllStringSubmatch(list, -1) {
+		for key := range strings.SplitSeq(item[1], ", ") {
+			keys[key] = true
 		}
 	}
 	if len(keys) < 20 {
-		t.Fatalf("docs/logs.md lists only the keys %v", keys)
+		t.Fatalf("engine/logging.go lists only the keys %v", keys)
 	}
 	return keys
 }

@@ -15,7 +15,7 @@ const farTrip = 150 * ms
 type writeCost struct{ syncs, sends, sentBytes, diskBytes float64 }
 
 // TestCostPerWrite holds the price of batching, which latencies in virtual time don't show. A lower
-// cost fails too, so that the figures here and in docs/deployment.md stay true.
+// cost fails too, so that the figures here, and "Sizing" in docs/deployment.md, stay true.
 func TestCostPerWrite(t *testing.T) {
 	t.Parallel()
 	const writes, tolerance = 2000, 1.1

@@ -23,7 +23,18 @@ import (
 )
 
 // TestReleasedFiles: the data of released versions opens completely. Each archive has the nodes of
-// a cluster; see [TestFilesOpenAgain].
+// a cluster; see [TestFilesOpenAgain]. The archives are named after the commits that wrote them.
+// The stored formats first appeared in these:
+//
+//	6362d8b   version 1 of every format, and version 2 of session entries
+//	369361d7  groups and joining
+//	60f17182  times in entries
+//	f2e63b2a  level 2: version 2 of memberships
+//	7310e123  level 3: member data
+//	5f002f6d  level 4
+//	9efe6f7f  level 5
+//	4215188d  level 6: version 2 of the session table and of applied sessions, records of results,
+//	          rule versions
 func TestReleasedFiles(t *testing.T) {
 	archives, err := filepath.Glob("testdata/released-*.tar.gz")
 	if err != nil || len(archives) == 0 {

@@ -198,7 +198,8 @@ func (j *Joiner) rounds(ctx context.Context, told *waitLog) (pause time.Duration
 		case r.removed:
 			text := "an operator: it was removed from its cluster before it had received anything; open it with an empty directory to add it again"
 			j.waits.Store(&text)
-			j.cfg.Log.Warn("node was removed from its cluster, and will not rejoin automatically", "leader", r.leader)
+			j.cfg.Log.Warn("node was removed from its cluster, and will not rejoin automatically; "+
+				"stop it; to add it again, give it an empty directory and a new ID", "leader", r.leader)
 			return 0, false
 		case r.added:
 			pause, r.waits = addedEvery, r.answer

@@ -29,7 +29,8 @@ func (w *waitLog) note(waits string, conflict bool) {
 	}
 	level, words := slog.LevelInfo, "node is waiting to join a cluster"
 	if conflict {
-		level, words = slog.LevelWarn, "node is waiting for an operator, or for a member of its cluster"
+		level, words = slog.LevelWarn, "node is waiting for an operator, or for a member of its cluster; "+
+			`see "A new node never joins" in docs/operations.md`
 	}
 	turn := w.turns
 	if waits != w.newest {

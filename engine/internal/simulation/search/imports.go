@@ -85,7 +85,7 @@ func (l *logs) isImport(log logID) bool {
 }
 
 // keepsBeginning reports whether node i began with another state than a leader, and need not give
-// that up; see "New clusters" in docs/data.md.
+// that up; see "New clusters" in docs/operations.md.
 func (r *run) keepsBeginning(i, leader int) bool {
 	ours, theirs := r.node(i).log, r.node(leader)
 	if ours == 0 || r.logs.shared(ours, theirs.log) > 0 {

@@ -5,7 +5,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/simulation/internal/quorums"
 )
 
-// limit is a reason, named in docs/data.md, why a cluster with restored disks or imports needs an
+// limit is a reason, named in docs/operations.md, why a cluster with restored disks or imports needs an
 // operator.
 type limit uint8
 

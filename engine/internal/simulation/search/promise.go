@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/codec"
 )
 
-// The promise of docs/data.md: no log ID is used twice, and a committed entry is replaced only if a
+// The promise of docs/operations.md: no log ID is used twice, and a committed entry is replaced only if a
 // restored node votes or acknowledges while it knows nothing of its loss, and is out of reach of
 // all voters that still have the entry.
 //
