@@ -10,8 +10,8 @@ import (
 func TestFlowControlNamesRealTests(t *testing.T) {
 	t.Parallel()
 	names := repositoryNames(t)
-	testName := regexp.MustCompile("`(\\w+\\.Test\\w+)`")
-	for _, page := range []string{"docs/flow-control.md", "engine/internal/admission/estimates.md"} {
+	testName := regexp.MustCompile(`\b(\w+\.Test\w+)`)
+	for _, page := range []string{"engine/internal/admission/doc.go", "engine/internal/admission/estimates.md"} {
 		matches := testName.FindAllStringSubmatch(readText(t, page), -1)
 		if len(matches) < 20 {
 			t.Errorf("%s: found only %d tests; the pattern no longer matches them", page, len(matches))

@@ -48,7 +48,9 @@
 //
 // The repository has a complete program in examples/embed, and a manual:
 //
-//   - docs/guide.md shows how to use this package.
+//   - docs/guide.md builds a first program.
+//   - docs/writes.md covers writes, reads and errors, and docs/state.md the state machine.
+//   - docs/overload.md shows how to protect a server from overload.
 //   - docs/deployment.md says which fields of [Config] matter, and covers disks, memory and networks.
 //   - docs/security.md covers certificates and tokens.
 //   - docs/operations.md explains how to operate a cluster with the command engine/millrace.
@@ -82,10 +84,10 @@
 //   - [Raft.ProposeBatch] writes several entries and waits for all. It is not atomic.
 //
 // The fastest way to write is to put several commands in one entry, which Apply splits.
-// "Writing a lot" in docs/guide.md compares the ways.
+// "Writing a lot" in docs/writes.md compares the ways.
 //
 // With any call, a write whose context has ended may still take effect later. "After a timeout" in
-// docs/guide.md shows how to go on without writing twice.
+// docs/writes.md shows how to go on without writing twice.
 //
 // # Guarantees
 //

@@ -12,11 +12,13 @@ import (
 	"github.com/millrace/millrace/engine"
 )
 
-// The guide's "After a timeout" quotes this file, and timeout_test.go runs it under faults.
+// This file has the three ways of "After a timeout" in docs/writes.md: teller, repeat and payments.
+// timeout_test.go runs them under faults.
 
 var errPending = errors.New("pending")
 
-// teller keeps writes going after their callers have stopped waiting.
+// teller keeps writes going after their callers have stopped waiting. It limits their number, since
+// an outage would otherwise pile up goroutines and memory.
 type teller struct {
 	pool    *engine.SessionPool
 	running chan struct{} // its capacity bounds the writes in progress
@@ -69,6 +71,7 @@ func openSerial(err error) uint64 {
 }
 
 // repeat sends an open command again, until it has an outcome, the node stops or ctx ends.
+// Open the session with engine.Forwarding, or a follower refuses every attempt until ctx ends.
 func repeat(ctx context.Context, s *engine.Session, serial uint64, data []byte) (engine.Result, error) {
 	for {
 		result, err := s.Retry(ctx, serial, data)

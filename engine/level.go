@@ -22,6 +22,9 @@ type Level = codec.Level
 
 // LevelError says that a node has a lower protocol level than its cluster. [contract.LevelError]
 // has the details.
+//
+// What to do: Upgrade or start the node that the error names; see "Protocol levels" in
+// docs/compatibility.md.
 type LevelError = contract.LevelError
 
 // Levels are the protocol levels of a node and of its cluster.

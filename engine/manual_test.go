@@ -54,7 +54,7 @@ func createGroup() {
 	fmt.Println(shard, err)
 }
 
-// The guide's "Reading your own writes".
+// "Reading your own writes" in docs/writes.md.
 var _ = func(ctx context.Context, node *engine.Raft, pool *engine.SessionPool, data []byte) error {
 	result, err := pool.Do(ctx, data)
 	if err != nil {

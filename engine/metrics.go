@@ -144,7 +144,7 @@ type Refusals struct {
 	CallsFull   uint64 // calls beyond CallsMax, including reads; a batch counts once
 }
 
-// Admission describes how a leader keeps its backlog short; see "Overload" in docs/guide.md.
+// Admission describes how a leader keeps its backlog short; see docs/overload.md.
 type Admission struct {
 	// WindowBytes is how much the leader allows between its log and its state machine, with 192
 	// bytes for each entry. It adapts to the measured throughput, and is 0 on other nodes.

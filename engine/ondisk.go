@@ -14,7 +14,7 @@ import (
 // node stops with a [StateMachineError].
 //
 // Package pebblestate, in examples/events, implements OnDisk for pebble. For any other database,
-// follow "Another database" in docs/guide.md, and store log IDs with [AppendLogID].
+// follow "Another database" in docs/state.md, and store log IDs with [AppendLogID].
 //
 // State machines with the following settings passed package storagetest, without power cuts; the
 // statements on those are from each database's documentation. With both, use one transaction for

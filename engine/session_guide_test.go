@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// The guide's "Repeat it under its serial" quotes storeAndSend and resumeStored.
+// "Repeat it under its serial" in docs/writes.md tells users to copy storeAndSend and resumeStored.
 
 // command is what a caller stores to survive its own crash.
 type command struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// bank is a cluster of the guide's payments. Its tests write on a follower.
+// bank is a cluster of the manual's payments. Its tests write on a follower.
 type bank struct {
 	*testbed.Cluster
 	t            *testing.T

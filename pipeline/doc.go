@@ -14,7 +14,7 @@
 //	                          +-- frames, batches ---------------------------> [Applier]
 //	callers <---------------- results, one wake-up each --------------------- StateMachine
 //
-// [Intake] is the proposal queue. docs/flow-control.md explains where writes wait, and why.
+// [Intake] is the proposal queue. Package engine/internal/admission lists where writes wait.
 //
 // # Promises
 //
@@ -34,6 +34,25 @@
 //     sessions.
 //   - Every queue is bounded in bytes. A full proposal queue blocks the caller until its context
 //     ends, or returns [contract.ErrBusy].
+//
+// # Order in the proposal queue
+//
+// Calls wait in order of arrival, whether they block, take a callback or come from a peer. There
+// are two exceptions:
+//
+//   - A write with [Proposal].Bulk has its own wait list and a smaller window. It passes no earlier
+//     call, and gets the capacity that later calls don't use, but at least a sixteenth.
+//   - A blocking call may be passed, since its goroutine makes no later call meanwhile. Calls of
+//     another kind pass it, so that entries of one kind share a frame. Any call passes it while it
+//     is postponed or waits for memory.
+//
+// If blocking calls could pass asynchronous ones, a goroutine's last write would land before its
+// earlier ones, and old writes would land on top of a restored state. If the newest call went first
+// under overload, old calls would starve even if they had the time.
+//
+// A call may give up while it is in a wait list, but not after its admission. [Intake.End] fails
+// all calls that still wait. A request that must follow earlier writes, such as a leadership
+// transfer, takes a [Mark].
 //
 // # Hand-offs
 //

@@ -33,7 +33,7 @@ func (e *BusyError) Is(target error) bool { return target == ErrBusy }
 // OverloadError is an [ErrBusy] for a write that can't be answered before its context's deadline,
 // because the leader has more writes than it can handle. Raft.SubmitAsync also gets it if its
 // context is likely to be canceled before then. Nothing was proposed. Return the error to the
-// client, or retry after a delay; see "Overload" in docs/guide.md.
+// client, or retry after a delay; see docs/overload.md.
 //
 // A backlog alone causes no refusals. The leader sheds load only once the backlog has lasted for
 // 600 ms, and an eighth of its work is for callers that have given up. It then refuses writes that
@@ -104,7 +104,7 @@ func (e *ContextError) Unwrap() []error {
 
 // UnknownError means that a proposal, or another operation, was started and may or may not take
 // effect. It may do so long after the call has returned, so a read that doesn't show a write does
-// not make it safe to send it again. "After a timeout" in docs/guide.md has the safe ways: give
+// not make it safe to send it again. "After a timeout" in docs/writes.md has the safe ways: give
 // SessionPool.Do a longer context, repeat the command under its serial number with
 // Session.Retry or Raft.ProposeOnce, or put an ID into the command.
 type UnknownError struct {

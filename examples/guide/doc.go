@@ -1,4 +1,4 @@
-// Command guide is the program that the first part of docs/guide.md builds: examples/embed with
+// Command guide is the program that docs/guide.md builds: examples/embed with
 // snapshots, an HTTP API that retries, a test and TLS. It needs the certificates from that page in
 // its working directory.
 //

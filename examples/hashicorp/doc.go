@@ -6,5 +6,5 @@
 //   - members.go adds and removes nodes by name, for a program's own join endpoint.
 //   - import.go creates a new cluster from the data of the stopped nodes.
 //
-// docs/hashicorp.md has the steps, and says what differs between the two libraries.
+// docs/porting.md has the steps, and says what differs between the two libraries.
 package hashicorp

@@ -24,7 +24,7 @@
 //   - status.go: the published leader and membership, and why the member can't serve
 //   - state.go, errors.go: the getters for use between rounds, and the errors
 //
-// A write on the leader (docs/flow-control.md has the overview of queues and control loops):
+// A write on the leader (package admission has the overview of queues and control loops):
 //
 //   - admitting.go, batchdelay.go: when writes are taken from the proposal queue
 //   - uncommitted.go: the backlog that a group shows to the others on its host

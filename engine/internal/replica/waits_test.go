@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/pipeline"
 )
 
-// Each test here shows one wait of docs/flow-control.md, or one estimate of
+// Each test here shows one wait that package admission lists, or one estimate of
 // ../admission/estimates.md, on its own.
 
 func TestWritesWaitForATransfer(t *testing.T) {

@@ -190,7 +190,7 @@ func (k *checker) checkTimeOfFrame(n *node, f codec.Frame) {
 		}
 	}
 	fresh := own.wrote && n.now <= own.timeAt.Add(time.Millisecond)
-	// docs/time.md names this limit: without the setting, only its lost snapshot could tell the
+	// Config.EntryTime names this limit: without the setting, only its lost snapshot could tell the
 	// leader of the time.
 	cantKnow := !own.asked && n.applier.Time() == 0 && n.appliedTo() < n.status.Purged.Index
 	if !fresh && !cantKnow && slices.ContainsFunc(k.times.firsts, n.ghost.mem.holds) {

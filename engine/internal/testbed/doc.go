@@ -10,6 +10,7 @@
 //   - register.go: a state machine that keeps its entries; kept.go: the same with snapshots;
 //     ondisk.go: one with a disk of its own
 //   - blob.go: a state machine with a state of any size; costly.go: one whose entries take time
+//   - errordocs.go: [DocumentedErrors] reads the godoc of the errors
 //   - main.go: [Main], for each package's TestMain; wait.go: waiting for what has no event, and
 //     comparing directories
 package testbed

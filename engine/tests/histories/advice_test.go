@@ -28,13 +28,13 @@ var latePackets = fault{"late packets", func(c *cluster, _ *group, m *site.Machi
 	}
 }}
 
-// TestAdvice follows docs/errors.md under all faults.
+// TestAdvice follows the godoc of the errors under all faults.
 func TestAdvice(t *testing.T) {
 	// A forwarded SubmitAsync is seldom both unanswered and lost. At the same rate as the other
 	// ways, most seeds would never read behind its fence and miss the payment.
 	async := ways[slices.IndexFunc(ways, func(w way) bool { return w.name == "SubmitAsync" })]
 	careful := plan{
-		follow: followPage,
+		follow: followGodoc,
 		ways:   slices.Concat(ways, []way{async, async}),
 		faults: append(slices.Repeat([]fault{latePackets}, 4), faults...),
 		object: func(p *payment, objection string) { p.failf("%s: %v", objection, p) },

@@ -29,10 +29,10 @@
 // hosts have given back what they borrowed. When the engine gets a counter, a queue or a permit,
 // add it to the tables in borrowed_test.go. The audit does not run under the race detector.
 //
-// TestAdvice tests docs/errors.md. Its clients make payments, and follow the page after each error.
+// TestAdvice tests the godoc of the errors. Its clients make payments, and do what it says.
 // An audit then checks that no payment was made twice, and that each client was told the truth.
 // TestWrongAdviceIsCaught plants advice that is known to be unsafe, and the audit must object. When
-// a row of the page changes, TestAdviceIsThatOfThePage fails until rows_test.go follows it.
+// the advice changes, TestAdviceIsThatOfTheGodoc fails until rows_test.go follows it.
 //
 // One fault holds a single stream while the leadership leaves a node and returns, so that old
 // messages reach a later leadership. After the faults, each session that has ended gets a late

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// noOpinion leaves a step to the advice of the page.
+// noOpinion leaves a step to the advice of the godoc.
 const noOpinion verdict = ""
 
 // wrongAdvice is advice that the manual once gave, or that a hasty reader could take from it.
@@ -63,12 +63,12 @@ func TestWrongAdviceIsCaught(t *testing.T) {
 	}
 }
 
-// overrule follows the page, except where the wrong advice has an opinion.
+// overrule follows the godoc, except where the wrong advice has an opinion.
 func overrule(wrong advice) advice {
 	return func(p *payment, err error) verdict {
 		v := wrong(p, err)
 		if v == noOpinion {
-			return followPage(p, err)
+			return followGodoc(p, err)
 		}
 		p.wasMisled = true
 		return v

@@ -3,130 +3,132 @@ package histories
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/engine"
+	"github.com/millrace/millrace/engine/internal/testbed"
 )
 
-// row is a row of the table in docs/errors.md, and what a careful reader does about it.
+// row is the advice that the godoc gives for some errors, and what a careful reader does about it.
 type row struct {
 	class engine.Class
-	// errors and text quote the page.
+	// errors has their names, separated by spaces. text quotes the paragraph "What to do" of each.
 	errors, text string
 	// matches is asked only about errors of the row's class.
 	matches func(*payment, error) bool
 	follow  advice
 }
 
-func (r row) event() string { return "followed the row of " + r.errors }
+func (r row) event() string { return "followed the advice for " + r.errors }
 
 // followedRows returns the rows that decide about another write. The first match applies.
 func followedRows() []row {
 	return []row{{
-		engine.ClassDone, "`AppliedError`",
+		engine.ClassDone, "AppliedError",
 		"Continue. The command was applied, and only its result was lost.",
 		hasType[*engine.AppliedError], func(*payment, error) verdict { return paid },
 	}, {
-		engine.ClassRetry, "`OverloadError`, and the error of a call beyond `Config.CallsMax`",
-		"Tell the client to [slow down](guide.md#overload).",
-		func(_ *payment, err error) bool { return is[*engine.OverloadError](err) || exceedsCallsMax(err) }, slowDown,
+		engine.ClassRetry, "OverloadError",
+		"Tell the client to slow down; see docs/overload.md.",
+		hasType[*engine.OverloadError], slowDown,
 	}, {
-		engine.ClassRetry, "`ErrInFlight`",
+		engine.ClassRetry, "ErrInFlight",
 		"Wait for the other call with the same serial number.",
-		hasValue(engine.ErrInFlight), func(p *payment, _ error) verdict { return followPage(p, p.otherCall) },
+		hasValue(engine.ErrInFlight), func(p *payment, _ error) verdict { return followGodoc(p, p.otherCall) },
 	}, {
-		engine.ClassRetry, "`BusyError`, `ErrBusy`, `ErrChangeInProgress`, `ErrNothingApplied`",
+		engine.ClassRetry, "ErrBusy",
+		"Retry after a short delay. After a call beyond [Config].CallsMax, tell the client to slow down instead.",
+		func(_ *payment, err error) bool { return exceedsCallsMax(err) }, slowDown,
+	}, {
+		// Any other ErrBusy ends here too.
+		engine.ClassRetry, "BusyError ErrChangeInProgress ErrNothingApplied",
 		"Retry after a short delay.",
 		hasValue(engine.ErrBusy), func(*payment, error) verdict { return sendAgain },
 	}, {
-		engine.ClassLeader, "`NotLeaderError`",
-		"Retry on the node in the error's `Leader` field, if that is set.",
+		engine.ClassLeader, "NotLeaderError",
+		"Retry on the node in the field Leader, if that is set.",
 		hasType[*engine.NotLeaderError], askLeader,
 	}, {
 		// This row comes before that of OpenCommandError, so that it also meets the session errors
 		// that errors.As finds in a context's cause.
-		engine.ClassUnknown, "`SessionExpiredError`, `SessionAnsweredError`",
-		"Open a new session. If the error's `NoEffect` is true and no other call sent the command, send it again there. " +
-			"Otherwise wait until the old session has ended, which [makes a read final](guide.md#when-a-read-is-final).",
+		engine.ClassUnknown, "SessionExpiredError SessionAnsweredError",
+		"Open a new session. If the error's NoEffect is true and no other call sent the command, send it again there. " +
+			`Otherwise wait until the old session has ended, which makes a read final; see "When a read is final" in docs/writes.md.`,
 		hasSessionError, replaceSession,
 	}, {
-		engine.ClassUnknown, "`OpenCommandError`",
-		"Call `Session.Retry` with the error's `Serial`, or repeat `ProposeOnce`. After `GiveUp`, the command may still take effect.",
+		engine.ClassUnknown, "OpenCommandError",
+		"Call [Session.Retry] with the error's Serial, or repeat [Raft.ProposeOnce]. After [Session.GiveUp], the command may still take effect.",
 		hasType[*engine.OpenCommandError], settleCommand,
 	}, {
-		engine.ClassUnknown, "`UnknownError`; the cause may be a `DiskStallError` or an `ApplyStallError`",
-		"The write may still take effect, even if a read doesn't show it. Send it again only in one of the [safe ways](guide.md#after-a-timeout).",
+		engine.ClassUnknown, "UnknownError",
+		"Send the write again only in a way that can't take effect twice. Give [SessionPool.Do] a longer context, repeat the command " +
+			`with [Session.Retry] or [Raft.ProposeOnce], or put an ID into it; see "After a timeout" in docs/writes.md.`,
 		hasType[*engine.UnknownError], repeatIfSafe,
 	}, {
-		engine.ClassChanged, "`LeadershipError`",
-		"The leadership in `Proposal.IfLeader` is over. Discard any state that you keep for it.",
+		engine.ClassChanged, "LeadershipError",
+		"Discard any state that you keep for that leadership, since it is over.",
 		hasType[*engine.LeadershipError], forgetLeadership,
 	}, {
-		engine.ClassContext, "`ContextError`",
+		engine.ClassContext, "ContextError",
 		"Give up, or allow more time.",
 		hasValue(context.Canceled, context.DeadlineExceeded), giveUpOrRepeat,
 	}, {
-		engine.ClassStopped, "`ErrStopped`, which wraps the reason; `snapshot.ErrClosed`",
+		engine.ClassStopped, "ErrStopped",
 		"Use another node, or reopen this one.",
 		hasValue(engine.ErrStopped), askAnother,
 	}}
 }
 
-// otherRows has the errors of the rows that no payment meets. A payment that does meet one fails
-// the test. The classes "refused" and "broken" need no entry if nothing was done, since they ask
-// for a repair and not for another write.
-var otherRows = []string{
+// otherErrors has the errors that no payment meets. A payment that does meet one fails the test.
+// The classes "refused" and "broken" need no entry if nothing was done, since they ask for a repair
+// and not for another write.
+var otherErrors = []string{
 	// Only reads return these.
-	"`QuorumError`, `LagError`", "`ErrNoState`, `ErrHeaderOnly`", "`ErrPurged`, `PurgedError`",
-	// These are about the membership or the leadership, or about a restore.
-	"`BehindError`, `StagedError`", "`ErrLeaderLeaves`, `ErrTransferInProgress`", "`ChangedError`",
-	"`RemovedError`", "`TransferError`", "`ErrRestoreGivenUp`",
+	"QuorumError", "LagError", "ErrNoState", "ErrHeaderOnly", "ErrPurged", "PurgedError",
+	// These are about the membership or the leadership, or about snapshots and restores.
+	"BehindError", "StagedError", "ErrLeaderLeaves", "ErrTransferInProgress", "ChangedError",
+	"RemovedError", "TransferError", "ErrRestoreGivenUp", "snapshot.ErrClosed",
 	// A payment has the same bytes in each attempt.
-	"`SerialReusedError`",
+	"SerialReusedError",
 	// Calls return these only inside other errors.
-	"`context.Canceled` or `context.DeadlineExceeded` by itself",
-	// A write gets this one as the cause of an UnknownError or of ErrStopped.
-	"`wal.ErrPoisoned`",
+	"context.Canceled", "context.DeadlineExceeded",
+	// A write gets these as the cause of an UnknownError or of ErrStopped.
+	"DiskStallError", "ApplyStallError", "wal.ErrPoisoned",
 }
 
-// TestAdviceIsThatOfThePage keeps a new or changed row from going untested.
-func TestAdviceIsThatOfThePage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rows, others := followedRows(), slices.Clone(otherRows)
-	for line := range strings.Lines(string(page)) {
-		cells := strings.Split(strings.Trim(line, "| \r\n"), " | ")
-		if len(cells) != 4 || !strings.Contains(cells[1], "`") {
-			continue
+// TestAdviceIsThatOfTheGodoc keeps a new error or changed advice from going untested.
+func TestAdviceIsThatOfTheGodoc(t *testing.T) {
+	rows, others := map[string]row{}, slices.Clone(otherErrors)
+	for _, r := range followedRows() {
+		for name := range strings.FieldsSeq(r.errors) {
+			rows[name] = r
 		}
-		class, names, outcome, text := cells[0], cells[1], cells[2], cells[3]
-		followed := slices.IndexFunc(rows, func(r row) bool { return r.class.String() == class && r.errors == names && r.text == text })
-		other := slices.Index(others, names)
-		needsRepair := (class == "refused" || class == "broken") && outcome == "not done"
+	}
+	for _, e := range testbed.DocumentedErrors(t, "../..") {
+		r, followed := rows[e.Name]
+		other := slices.Index(others, e.Name)
+		needsRepair := (e.Class == "refused" || e.Class == "broken") && e.Outcome == "not done"
 		switch {
-		case followed >= 0:
-			rows = slices.Delete(rows, followed, followed+1)
+		case followed && r.class.String() == e.Class && r.text == e.Advice:
+			delete(rows, e.Name)
 		case other >= 0:
 			others = slices.Delete(others, other, other+1)
 		case !needsRepair:
-			t.Errorf("no client follows this row; make one in followedRows do what it says, and quote it there:\n%s", line)
+			t.Errorf("no client follows this advice; make one in followedRows do what it says, and quote it there:\n%+v", e)
 		}
 	}
-	for _, r := range rows {
-		t.Errorf("clients follow advice that the page doesn't give: %s: %s", r.errors, r.text)
+	for name, r := range rows {
+		t.Errorf("clients follow advice that the godoc doesn't give: %s: %s", name, r.text)
 	}
-	for _, names := range others {
-		t.Errorf("otherRows has a row that the page lacks: %s", names)
+	for _, name := range others {
+		t.Errorf("otherErrors has %s, which no class lists", name)
 	}
 }
 
-// followPage asks for the outcome and the class first, and only then looks for a type or a value.
-func followPage(p *payment, err error) verdict {
+// followGodoc asks for the outcome and the class first, and only then looks for a type or a value.
+func followGodoc(p *payment, err error) verdict {
 	if err == nil {
 		return paid
 	}

@@ -16,7 +16,7 @@ import (
 const (
 	// recoveryTime is how long writes may fail after a pause or a change of the site.
 	recoveryTime = 10 * time.Second
-	// slackMin is by how much the guide asks a deadline to exceed the time of a single write.
+	// slackMin is by how much the manual asks a deadline to exceed the time of a single write.
 	slackMin = 100 * ms
 )
 

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/codec"
 	"github.com/millrace/millrace/engine"
 	"github.com/millrace/millrace/engine/consensus"
+	"github.com/millrace/millrace/engine/internal/testbed"
 	"github.com/millrace/millrace/internal/cause"
 	"github.com/millrace/millrace/netio"
 	"github.com/millrace/millrace/wal"
@@ -30,7 +31,7 @@ import (
 	"github.com/millrace/millrace/wal/vfs"
 )
 
-// each has one error of every exported kind by its name, with the outcome in docs/errors.md.
+// each has one error of every exported kind by its name, with its documented outcome.
 var each = map[string]struct {
 	err  error
 	fate engine.Fate
@@ -215,8 +216,8 @@ var innerErrors = map[string]string{
 }
 
 // TestErrorsAreInTheTable: every exported error of package engine, and every returned error of
-// another package, has one row in docs/errors.md, with the outcome that FateOf returns, and a case
-// above.
+// another package, is listed once in the godoc of its class, with the outcome that FateOf returns,
+// and has a case above.
 func TestErrorsAreInTheTable(t *testing.T) {
 	t.Parallel()
 	table := errorTable(t)
@@ -236,9 +237,9 @@ func TestErrorsAreInTheTable(t *testing.T) {
 		told := [2]string{engine.ClassOf(err).String(), engine.FateOf(err).String()}
 		switch rows := table[name]; {
 		case len(rows) != 1:
-			t.Errorf("%s stands %d times in the table in docs/errors.md, want once", name, len(rows))
+			t.Errorf("the godoc of the classes lists %s %d times, want once", name, len(rows))
 		case told != rows[0]:
-			t.Errorf("%s: ClassOf and FateOf say %q, the table %q", name, told, rows[0])
+			t.Errorf("%s: ClassOf and FateOf say %q, the godoc %q", name, told, rows[0])
 		}
 	}
 	for name := range each {
@@ -248,7 +249,7 @@ func TestErrorsAreInTheTable(t *testing.T) {
 	}
 	for name := range table {
 		if _, ok := want[name]; !ok {
-			t.Errorf("the table in docs/errors.md names %s, which is no error of package engine, nor among foreignErrors", name)
+			t.Errorf("the godoc of the classes lists %s, which is no error of package engine, nor among foreignErrors", name)
 		}
 	}
 	below := map[string]bool{}
@@ -275,20 +276,12 @@ func TestErrorsAreInTheTable(t *testing.T) {
 
 var errorName = regexp.MustCompile(`\b(?:[a-z]+\.)?(?:Err[A-Z]\w*|[A-Z]\w*Error|Canceled|DeadlineExceeded)\b`)
 
-// errorTable returns the class and outcome of each error in docs/errors.md.
+// errorTable returns the class and outcome of each error, as often as the godoc lists it.
 func errorTable(t *testing.T) map[string][][2]string {
-	doc, err := os.ReadFile("../../../docs/errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	table := map[string][][2]string{}
-	for line := range strings.Lines(string(doc)) {
-		cells := strings.Split(line, " | ")
-		if len(cells) != 4 || !strings.Contains(cells[1], "`") {
-			continue
-		}
-		for _, name := range errorName.FindAllString(cells[1], -1) {
-			table[name] = append(table[name], [2]string{strings.TrimPrefix(cells[0], "| "), cells[2]})
+	for _, e := range testbed.DocumentedErrors(t, "../..") {
+		if errorName.MatchString(e.Name) { // an errno is "not done" only when a call has wrapped it
+			table[e.Name] = append(table[e.Name], [2]string{e.Class, e.Outcome})
 		}
 	}
 	return table
@@ -377,7 +370,7 @@ var elsewhereProven = map[string]string{
 	"consensus.ErrTermsExhausted": "consensus/election_test.go TestTermsRunOut",
 }
 
-// TestFatesAreProven: for each error in the table, a test produces it on a real node and checks the
+// TestFatesAreProven: for each listed error, a test produces it on a real node and checks the
 // outcome.
 func TestFatesAreProven(t *testing.T) {
 	t.Parallel()

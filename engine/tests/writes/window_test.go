@@ -95,7 +95,7 @@ func TestWindowLearnsThatAllDisksBecameSlower(t *testing.T) {
 	})
 }
 
-// TestBulkGetsItsSixteenthOfALargeWindow: the guide promises that share whatever the capacity is.
+// TestBulkGetsItsSixteenthOfALargeWindow: Proposal.Bulk promises that at any capacity.
 func TestBulkGetsItsSixteenthOfALargeWindow(t *testing.T) {
 	t.Parallel()
 	testbed.Watched(t, func(t *testing.T) {
