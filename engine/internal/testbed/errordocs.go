@@ -16,7 +16,7 @@ type DocumentedError struct {
 	Name string
 	// Class and Outcome are spelled as their String methods spell them.
 	Class, Outcome string
-	// Advice is the paragraph "What to do" of the error's comment, or "" if errors.go has none.
+	// Advice is the paragraph "What to do" of its comment in engine/errors.go, or "".
 	Advice string
 }
 
