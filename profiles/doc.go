@@ -4,6 +4,8 @@
 //	quick.yaml      what this machine does in under a minute, with the ceilings beside it
 //	minimized.yaml  openraft's published benchmark, to the letter
 //	million.yaml    the loads with which this machine may reach a million writes a second
+//	libraries.yaml, independent-writes.yaml, settings.yaml
+//	                with million.yaml, the figures of docs/performance.md
 //	service.yaml    the guide's program: a process per node, forwarded writes, deadlines
 //	durable.yaml    many puts in flight, every one fsynced on a quorum
 //	latency.yaml    one client, one put at a time

@@ -1,199 +1,141 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
+	"runtime"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/cluster_benchmark/report"
 	"github.com/millrace/millrace/cluster_benchmark/result"
 )
 
-// measure returns the series of a set.
-func (s *set) measure() (map[string]series, error) {
-	switch {
-	case s.name == idleGroups:
-		return measureIdleGroups(s.rounds)
-	case s.name == largeState:
-		return measureLargeState(s.commands()[0])
-	case s.name == ledgerFaults:
-		return measureFaults(s.commands()[0])
-	case s.takesTurns():
-		return s.measureInTurn()
+// measure runs the command. If some of its measurements failed, it returns the others and an error.
+func (c command) measure(o options) (*measurement, error) {
+	at, err := here()
+	if err != nil {
+		return nil, err
 	}
-	all := map[string]series{}
-	for _, command := range s.commands() {
-		results, err := bench(command)
-		if err != nil {
-			return nil, err
-		}
-		for i := range results {
-			r := &results[i]
-			own := s.label(r)
-			record(all, own, r.Round, r)
-			if s.name == sustained && r.Invalid == "" {
-				all[own].putMinutes(r.Round, r)
-			}
-			if isPictured(s.name, own) && r.Invalid == "" {
-				all[own].putHistogram(r.Round, result.Decode(r.Histogram))
-			}
+	line := c.line(o)
+	results, failure := c.bench(line)
+	if len(results) == 0 {
+		return nil, errors.Join(errors.New("nothing was measured"), failure)
+	}
+	m := &measurement{origin: at, Commands: []string{line}, Rounds: o.rounds}
+	if err := m.record(results); err != nil {
+		return nil, err
+	}
+
+	// The suite leaves out a library that could not be built, and doesn't fail for that.
+	for _, l := range others {
+		if c.set == libraries && !slices.ContainsFunc(results, func(r result.Result) bool { return r.Target == l.target }) {
+			failure = errors.Join(failure, fmt.Errorf("%s was left out", l.title))
 		}
 	}
-	return all, nil
+	return m, failure
 }
 
-// measureInTurn interleaves calls that no single sweep of the suite can express.
-func (s *set) measureInTurn() (map[string]series, error) {
-	all, commands := map[string]series{}, s.commands()
-	for round := range s.rounds {
-		for i := range s.calls {
-			next := (round + i) % len(s.calls)
-			results, err := oneRound(commands[next])
-			if err != nil {
-				return nil, err
-			}
-			record(all, s.calls[next].name, round+1, &results[0])
-		}
-	}
-	return all, nil
-}
-
-func oneRound(command string) ([]result.Result, error) {
-	if isLedger(command) {
-		return runLedger(command)
-	}
-	return bench(command + " --target millrace --rounds 1")
-}
-
-// bench runs a command of the suite. It may have invalid results, which are left out later, but no
-// unsafe one.
-func bench(command string) ([]result.Result, error) {
-	out := "results" // on the disk that the suite would use
-	if _, rest, named := strings.Cut(command, " --out "); named {
-		out = strings.Fields(rest)[0]
-	}
+// bench runs a command line of the suite, and returns its results even if it failed.
+func (c command) bench(line string) ([]result.Result, error) {
+	const out = "results" // on the disk that the suite would use
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
 	}
-	defer os.Remove(out) // which fails unless it is empty
-	dir, err := os.MkdirTemp(out, "figures-")
+	dir, err := os.MkdirTemp(out, "figures-"+c.profile+"-")
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(dir)
 	file := filepath.Join(dir, "all.jsonl")
-	words := append(strings.Fields(command), "--quiet", "--out", dir, "--json", file)
-	said, failure := exec.Command(words[0], words[1:]...).CombinedOutput()
+	fmt.Printf("%s\n\tresults: %s\n", line, file)
+	words := append(strings.Fields(line), "--quiet", "--out", dir, "--json", file)
+	suite := exec.Command(words[0], words[1:]...)
+	suite.Stdout, suite.Stderr = os.Stdout, os.Stderr
+	failure := suite.Run()
 	results, err := result.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %v: %s", command, failure, said)
-	}
-	if failure != nil {
-		fmt.Printf("%s: %v: %s\n", command, failure, said)
-	} else if len(said) > 0 { // such as a library that was left out
-		fmt.Printf("%s: %s", command, said)
-	}
-	for i := range results {
-		if r := &results[i]; r.Safety != nil && len(r.Safety.Reasons) > 0 {
-			return nil, fmt.Errorf("%s: the safety check failed: %s", r.Measurement(), r.Safety.Reasons[0])
-		}
-		if on := results[i].Machine.Filesystem; strings.Contains(command, inTmpfs) && on != "tmpfs" {
-			return nil, fmt.Errorf("%s: the logs were on %s, want tmpfs", command, on)
-		}
-	}
-	result.FindDisturbed(results)
-	return results, nil
+	return results, errors.Join(failure, err)
 }
 
-// record adds the figures of a result to its series.
-func record(all map[string]series, label string, round int, r *result.Result) {
-	if all[label] == nil {
-		all[label] = series{}
+// record adds the figures of all valid results. It refuses a run that has violated safety.
+func (m *measurement) record(results []result.Result) error {
+	m.Rows = map[string]map[string]*series{}
+	var stolen []float64
+	for i := range results {
+		r := &results[i]
+		if r.Safety != nil && len(r.Safety.Reasons) > 0 {
+			return errors.New(r.Problem())
+		}
+		if r.Disturbance != nil {
+			stolen = append(stolen, r.Disturbance.Stolen)
+		}
+		if !r.OK() {
+			fmt.Println("\tleft out:", r.Problem())
+			continue
+		}
+		if m.Rows[r.Row] == nil {
+			m.Rows[r.Row] = map[string]*series{}
+		}
+		if m.Rows[r.Row][r.Target] == nil {
+			m.Rows[r.Row][r.Target] = &series{Values: map[figure][]float64{}}
+		}
+		m.Rows[r.Row][r.Target].add(r, m.Rounds)
 	}
-	put := func(figure string, value float64) { all[label].put(figure, round, value) }
-	if r.Disturbed != "" || report.Misses(r.RelayRoundTrip, r.Delay) || report.Misses(r.SimulatedSync, r.SyncTime) {
-		put(disturbed, 1)
+	if len(stolen) > 0 {
+		m.Steal = hundredths(result.Median(stolen))
 	}
-	if r.Overload != nil && r.Generator.Behind {
-		put(behind, 1)
+	return nil
+}
+
+// add records the result of one of so many rounds.
+func (s *series) add(r *result.Result, rounds int) {
+	for f, value := range map[figure]float64{
+		rate: math.Round(r.PutPerS),
+		p50:  math.Round(r.Latency.P50),
+		p99:  math.Round(r.Latency.P99),
+		cpu:  hundredths(r.Value(string(cpu))),
+	} {
+		if s.Values[f] == nil {
+			s.Values[f] = make([]float64, rounds)
+		}
+		s.Values[f][r.Round-1] = value
 	}
-	if r.Invalid != "" {
+	if !slices.ContainsFunc(pictured, func(p row) bool { return p.name == r.Row }) {
 		return
 	}
-	put(rate, math.Round(r.PutPerS))
-	put(p50, math.Round(r.Latency.P50))
-	put(p99, math.Round(r.Latency.P99))
-	all[label].putPauses(round, r)
-	if r.CPU > 0 {
-		put(cpu, hundredths(r.Value("cpu_us_per_put")))
+	if s.Bins == nil {
+		s.Bins = new(report.Bins)
 	}
-	if r.DiskPerPut > 0 {
-		put(diskBytes, math.Round(r.DiskPerPut))
-		put(wireBytes, math.Round(r.WirePerPut))
-	}
-	if r.Disturbance != nil {
-		put(stolen, hundredths(r.Disturbance.Stolen))
-	}
-	if r.Reads != nil {
-		put("read_per_s", math.Round(r.Reads.PerS))
-	}
-	if r.Capacity > 0 {
-		put("of_capacity", hundredths(r.PutPerS/float64(r.Capacity)))
-		put("recovery", math.Round(1e3*r.Recovery()))
-	}
-	for _, e := range r.Events {
-		calm := r.Events[0].Before // the nodes' own snapshots may last until the learner joins
-		if e.Kind == result.Learner && e.Installed > 0 && e.During != nil && calm != nil && calm.PutPerS > 0 {
-			put("installed", math.Round(1e3*e.Installed))
-			put("kept", hundredths(e.During.PutPerS/calm.PutPerS))
-		}
+	for bin, count := range report.NewBins(result.Decode(r.Histogram)) {
+		s.Bins[bin] += count
 	}
 }
 
 func hundredths(v float64) float64 { return math.Round(100*v) / 100 }
 
-// idleFigures has the patterns of the figures in the output of idleCommand.
-var idleFigures = map[string]string{
-	"opening": `groups each in (\S+)`, "cores": `uses (\S+) cores`, "kib": `a group (\S+) KiB`,
-	"alone": `one group: (\S+) alone`, "beside": `alone, (\S+) beside`, "leaders": `leader again (\S+) after`,
-}
-
-func measureIdleGroups(rounds int) (map[string]series, error) {
-	s := series{}
-	for round := 1; round <= rounds; round++ {
-		if err := addIdleRound(s, round); err != nil {
-			return nil, err
-		}
-	}
-	return map[string]series{millrace: s}, nil
-}
-
-func addIdleRound(s series, round int) error {
-	words := strings.Fields(idleCommand)
-	said, err := exec.Command(words[0], words[1:]...).CombinedOutput()
+// here returns the newest commit of the measured code, and this machine. Documents, tests and the
+// tools in .ci are no part of that code.
+func here() (origin, error) {
+	code := []string{"--", ".", ":!.ci", ":!docs", ":!*.md", ":!*_test.go"}
+	changes, err := exec.Command("git", append([]string{"status", "--porcelain"}, code...)...).Output()
 	if err != nil {
-		return fmt.Errorf("%s: %w: %s", idleCommand, err, said)
+		return origin{}, fmt.Errorf("git status: %w", err)
 	}
-	for figure, pattern := range idleFigures {
-		found := regexp.MustCompile(pattern).FindSubmatch(said)
-		if found == nil {
-			return fmt.Errorf("the output of %s has nothing like %s", idleCommand, pattern)
-		}
-		value, err := strconv.ParseFloat(string(found[1]), 64)
-		if took, notTime := time.ParseDuration(string(found[1])); notTime == nil {
-			value, err = float64(took.Microseconds()), nil
-		}
-		if err != nil {
-			return err
-		}
-		s.put(figure, round, value)
+	if len(changes) > 0 {
+		return origin{}, fmt.Errorf("figures are for a commit; commit or stash these files first:\n%s", changes)
 	}
-	s.put("kept", round, hundredths(s["beside"][round-1]/s["alone"][round-1]))
-	return nil
+	commit, err := exec.Command("git", append([]string{"log", "-1", "--format=%h"}, code...)...).Output()
+	if err != nil {
+		return origin{}, fmt.Errorf("git log: %w", err)
+	}
+	m := result.ThisMachine(".")
+	release, _, _ := strings.Cut(m.Kernel, "-")
+	return origin{
+		Commit:  strings.TrimSpace(string(commit)),
+		Machine: fmt.Sprintf("%s, %s %s, %s", report.Machine(&m), m.OS, release, m.Filesystem),
+		Go:      runtime.Version(),
+	}, nil
 }

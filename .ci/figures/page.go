@@ -1,39 +1,37 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/cluster_benchmark/report"
+	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-var pages = []string{"README.md", "docs/performance.md", "docs/overload.md", ".ci/figures/README.md"}
+var pages = []string{"README.md", "docs/performance.md"}
 
-// block matches a table of a page, between two comments. The first one names it.
-var block = regexp.MustCompile(`(?s)(<!-- figures: ([a-z-]+) -->\n).*?(<!-- end -->\n)`)
+// block matches a generated part of a page, between two comments. The first one names it.
+var block = regexp.MustCompile(`(?s)(<!-- figures: ([a-z-]+) -->).*?(<!-- end -->)`)
 
-// writePages writes the tables of all pages and the picture, and returns the files that differed.
-func writePages(d *data) (changed []string, err error) {
+// writePages writes the pages and the picture, and returns the files that differed.
+func (d data) writePages() (changed []string, err error) {
 	files := map[string]string{}
 	for _, page := range pages {
 		old, err := os.ReadFile(page)
 		if err != nil {
 			return nil, err
 		}
-		if files[page], err = fill(string(old), d); err != nil {
+		if files[page], err = d.fill(string(old)); err != nil {
 			return nil, fmt.Errorf("%s: %w", page, err)
 		}
 	}
-	if picture, complete := d.picture(); complete {
+	if picture := d.picture(); picture != "" {
 		files[pictureFile] = picture
-	}
-	if run := d.Sets[ledgerFaults]; run != nil {
-		files[faultsPicture] = drawFaults(run)
-		if run[fixedRate] != nil {
-			files[waitsPicture] = drawWaits(d)
-		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if old, err := os.ReadFile(name); err == nil && string(old) == files[name] {
@@ -47,85 +45,78 @@ func writePages(d *data) (changed []string, err error) {
 	return changed, nil
 }
 
-// fill returns a page with its tables made from the data.
-func fill(page string, d *data) (filled string, err error) {
+// fill returns a page with its blocks made from the data.
+func (d data) fill(page string) (filled string, failure error) {
 	filled = block.ReplaceAllStringFunc(page, func(old string) string {
 		parts := block.FindStringSubmatch(old)
-		if tables[parts[2]] == nil {
-			err = fmt.Errorf("there is no table %q", parts[2])
-			return old
-		}
-		return parts[1] + d.render(parts[2]) + parts[3]
+		text, err := d.render(parts[2])
+		failure = errors.Join(failure, err)
+		return parts[1] + text + parts[3]
 	})
-	if err != nil {
-		return "", err
-	}
-	return filled, d.missing
+	return filled, failure
 }
 
-// render returns a table with its footnotes or, while it lacks figures, the command that measures
-// them.
-func (d *data) render(name string) string {
-	d.used, d.due = nil, nil
-	text := tables[name](d)
-	if len(d.due) > 0 {
-		return "Not measured yet: `go run ./.ci/figures " + strings.Join(d.due, " ") + "` adds this table.\n"
+// render returns the text of a block. The table of a whole set ends with its commands.
+func (d data) render(name string) (string, error) {
+	if t, ok := tables[name]; ok {
+		return "\n" + t.markdown(d) + d.commandsOf(name), nil
 	}
-	for _, set := range d.used {
-		if remark := d.Methods[set].Remark; remark != "" {
-			text += "\n" + remark + "\n"
+	switch name {
+	case "headline":
+		return d.headline(), nil
+	case "origin":
+		return "\n" + d.origins(), nil
+	}
+	return "", fmt.Errorf("there is no block %q", name)
+}
+
+// commandsOf returns a code block with the commands that measured a set, or "" for another name.
+func (d data) commandsOf(set string) (text string) {
+	for _, c := range commands {
+		if c.set != set {
+			continue
+		}
+		for _, line := range d[c.profile].Commands {
+			text += "    " + line + "\n"
 		}
 	}
-	if slices.Contains(readmeBlocks, name) {
-		return marksInWords.Replace(text)
+	if text == "" {
+		return ""
 	}
-	usual := d.usualOrigin()
-	if slices.ContainsFunc(d.used, func(set string) bool { return d.Methods[set].Commit != usual.Commit }) {
-		text += d.commits()
+	return "\n" + text + "\n"
+}
+
+// headline returns the rate of small batches, for the README's first paragraph. A better host gives
+// several millions, but the claim stays one that has held on every host.
+func (d data) headline() string {
+	s := newSample(d[million].values(smallBatches.name, setting.Millrace, rate))
+	switch {
+	case len(s) == 0:
+		return "many"
+	case s.median() > 1e6:
+		return "over a million"
 	}
-	if slices.ContainsFunc(d.machines(d.used), func(machine string) bool { return machine != usual.Machine }) {
-		text += d.measuredOn()
+	return "about " + setting.Count(report.ThreeDigits(s.median()))
+}
+
+// origins returns a sentence with the commit and the machine, or one for each if the profiles differ.
+func (d data) origins() (text string) {
+	var all []origin
+	profiles, steal := map[origin][]string{}, map[origin]float64{}
+	for _, c := range commands {
+		m := d[c.profile]
+		if profiles[m.origin] == nil {
+			all = append(all, m.origin)
+		}
+		profiles[m.origin] = append(profiles[m.origin], "`"+c.profile+"`")
+		steal[m.origin] = max(steal[m.origin], m.Steal)
+	}
+	for _, o := range all {
+		if len(all) > 1 {
+			text += "For " + strings.Join(profiles[o], ", ") + ": "
+		}
+		text += fmt.Sprintf("Commit %s was measured with %s on %s. The median CPU steal of each run was at most %s.\n",
+			o.Commit, o.Go, o.Machine, percent(steal[o]))
 	}
 	return text
 }
-
-// legend says once what holds for the tables of a page.
-func legend(d *data) string {
-	usual := d.usualOrigin()
-	return fmt.Sprintf("Measured on %s, at commit %s, unless noted.\n%s\n", usual.Machine, usual.Commit, disturbedNote) + d.pausedLegend()
-}
-
-const disturbedNote = disturbedMark + " Includes rounds disturbed by other load."
-
-// usualOrigin returns the commit and machine of the most sets.
-func (d *data) usualOrigin() (usual origin) {
-	counts := map[origin]int{}
-	for _, s := range sets {
-		if m, measured := d.Methods[s.name]; measured {
-			if counts[m.origin]++; counts[m.origin] > counts[usual] {
-				usual = m.origin
-			}
-		}
-	}
-	return usual
-}
-
-// commits returns a paragraph that names the commits of the current table.
-func (d *data) commits() string {
-	var all []string
-	for _, set := range d.used {
-		all = including(all, d.Methods[set].Commit)
-	}
-	if len(all) == 1 {
-		return "\nCommit " + all[0] + ".\n"
-	}
-	return "\nCommits " + strings.Join(all, ", ") + ".\n"
-}
-
-// measuredOn returns a paragraph that names the machines of the current table.
-func (d *data) measuredOn() string {
-	return "\nMeasured on " + strings.Join(d.machines(d.used), machinesJoint) + ".\n"
-}
-
-// machinesJoint stands between the machines of a table whose sets were measured on several.
-const machinesJoint = "; in part on "

@@ -18,7 +18,7 @@ func Register(embedded embed.FS) { files = embedded }
 var order = []string{
 	"quick", "minimized", "durable", "latency", "one-in-flight", "pipelined", "batch", "sweep-clients", "sweep-payload", "open-loop",
 	"read-mix", "snapshot-under-load", "slow-follower", "leader-kill", "many-groups", "overload", "one-rack", "three-zones", "three-regions",
-	"cloud-disk", "service", "million",
+	"cloud-disk", "service", "million", "libraries", "independent-writes", "settings",
 }
 
 // Profiles returns the names of all profiles, the one to begin with first.

@@ -184,7 +184,7 @@ func TestAboveCapacityWithLateCallbacks(t *testing.T) {
 	})
 }
 
-// TestCatchUpWithSlowSyncs pins a limit in Performance, and its remedy. A frame that has just
+// TestCatchUpWithSlowSyncs pins a known limit, and its remedy. A frame that has just
 // missed a sync waits for two. If that adds over a quarter of the election timeout, the leader
 // takes it for a queue on the link. A window that has shrunk to a few frames then stays there, and
 // each sync carries only one or two.
@@ -240,7 +240,7 @@ func TestHopelessDeadlinesAreNoOverload(t *testing.T) {
 	})
 }
 
-// TestSeveralFollowersForwardAnOverload pins a limit in Performance, and its remedy. The followers'
+// TestSeveralFollowersForwardAnOverload pins a known limit, and its remedy. The followers'
 // windows never stay full, so only the leader sheds load, and it can't know how long their
 // callbacks wait.
 func TestSeveralFollowersForwardAnOverload(t *testing.T) {

@@ -2,8 +2,6 @@ package sites
 
 import (
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -26,8 +24,7 @@ func behindASync(s site.Spec) float64 { return 1.05 + 0.8*float64(s.SyncTime)/fl
 func atOnce(site.Spec) float64 { return 1.15 }
 
 // behindAFrameGap is the limit beside a slow follower. The leader spaces its frames so that this
-// one's window suffices, which shows if a commit takes about as long as that gap. Performance
-// states the limit.
+// one's window suffices, which shows if a commit takes about as long as that gap.
 func behindAFrameGap(s site.Spec) float64 {
 	if s.Latency() < 500*us {
 		return 1.25
@@ -38,7 +35,7 @@ func behindAFrameGap(s site.Spec) float64 {
 // turnaround is the time that a waiting client takes between two calls.
 const turnaround = 5 * us
 
-// published are the loads in the manual's table.
+// published are the loads whose latencies [TestPublishedLatency] holds.
 var published = []load{
 	{"2,000 independent writes a second", independent(2000, atLeader), behindASync},
 	{"20,000 independent writes a second", independent(20_000, atLeader), behindASync},
@@ -105,31 +102,31 @@ func TestLatency(t *testing.T) {
 	}
 }
 
-// TestPublishedLatency holds the model's table in the manual. With -v it prints the rows.
+// publishedLatencies has the p50 and p99 of each published load at the sites of
+// [TestPublishedLatency], in multiples of the minimum: a round trip plus a sync for a write, half a
+// round trip more until a follower applies it, and a round trip for a read. On a slow disk, an
+// independent write waits for the current sync, which may be that of the leader's record of results.
+var publishedLatencies = [][5][2]float64{
+	{{1.00, 1.2}, {1.00, 1.0}, {1.24, 1.6}, {1.59, 2.1}, {1.02, 1.1}},
+	{{1.07, 1.3}, {1.02, 1.1}, {1.38, 1.9}, {1.60, 2.1}, {1.02, 1.0}},
+	{{1.08, 1.2}, {1.03, 1.1}, {1.02, 1.1}, {1.01, 1.1}, {1.00, 1.0}},
+	{{1.00, 1.5}, {1.05, 1.2}, {1.00, 1.2}, {1.00, 1.5}, {1.06, 1.1}},
+	{{1.00, 1.0}, {1.00, 1.0}, {0.97, 1.0}, {0.99, 2.8}, {1.00, 1.0}},
+}
+
+// TestPublishedLatency holds the model's latencies. With -v it prints them.
 func TestPublishedLatency(t *testing.T) {
 	testenv.OnlyFull(t, "repeats loads of TestLatency on five sites")
 	t.Parallel()
 	columns := []site.Spec{specOf(200*us, 50*us), specOf(ms, 50*us), specOf(500*us, ms), specOf(200*us, 5*ms), specOf(30*ms, ms)}
-	page, err := os.ReadFile("../../../docs/performance.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(page), "## In a model")
-	for _, l := range published {
-		row := "| " + l.name + " |"
-		_, cells, _ := strings.Cut(table, row)
-		stated := strings.NewReader(cells)
-		for _, spec := range columns {
-			got := l.check(t, spec)
-			row += fmt.Sprintf(" %.2f; %.1f |", got.p50, got.p99)
-			var want latency
-			if _, err := fmt.Fscanf(stated, " %f; %f |", &want.p50, &want.p99); err != nil {
-				t.Errorf("the manual lacks a figure in the row %q: %v", l.name, err)
-			} else if got.p50 > 1.07*want.p50 || got.p50 < want.p50/1.07 || got.p99 > 1.2*want.p99 {
-				t.Errorf("%s at %+v: got %+v, and the manual says %+v", l.name, spec, got, want)
+	for i, l := range published {
+		for k, spec := range columns {
+			got, p50, p99 := l.check(t, spec), publishedLatencies[i][k][0], publishedLatencies[i][k][1]
+			t.Logf("%s, round trip %v, sync %v: p50 %.2f, p99 %.1f", l.name, spec.RoundTrip, spec.SyncTime, got.p50, got.p99)
+			if got.p50 > 1.07*p50 || got.p50 < p50/1.07 || got.p99 > 1.2*p99 {
+				t.Errorf("%s at %+v: got %+v, want a p50 of %.2f and a p99 of %.1f", l.name, spec, got, p50, p99)
 			}
 		}
-		t.Log(row)
 	}
 }
 

@@ -161,7 +161,7 @@ var lateProbeSite = scenario{
 	Settled: 14_167_485 * us, End: 20_167_485 * us,
 }
 
-// TestLateProbe pins a limit in Performance. A probe drains the window. The writes that wait
+// TestLateProbe pins a known limit. A probe drains the window. The writes that wait
 // meanwhile take two paths, which exceeds their deadline, and refusals may follow.
 func TestLateProbe(t *testing.T) {
 	t.Parallel()
