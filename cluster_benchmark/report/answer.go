@@ -18,30 +18,37 @@ func (p *page) answer() (sentence string, featured []*run) {
 		usable = only(usable, func(r *run) bool { return !r.ceiling() })
 	}
 	if len(usable) == 0 {
-		return "None of the results can be used.", p.Runs
+		return p.withDoubt("None of the results can be used.", p.Runs, nil), p.Runs
 	}
 	scenarios := groupBy(usable, func(r *run) string { return r.Settings })
 	rivals := headline(scenarios)
 	pairs := only(p.pairs, func(c pair) bool { return slices.Contains(usable, c.run) && slices.Contains(usable, c.base) })
 	targets := len(groupBy(usable, func(r *run) string { return r.Name }))
+	var quoted []*run
 	switch {
 	case slices.ContainsFunc(usable, (*run).imported):
-		return p.answerLatency(usable)
+		sentence, featured = p.answerLatency(usable)
+		quoted = featured
 	case len(p.ladders) > 0:
-		return p.answerHighest()
+		sentence, featured = p.answerHighest()
 	case rivals[0].group.Key.CountsLate():
-		return p.answerOverload(usable)
+		sentence, featured = p.answerOverload(usable)
+		quoted = featured
 	case len(pairs) > 0 && (len(p.Files) > 1 || targets == 1):
-		return p.answerChange(pairs)
+		sentence, featured, quoted = p.answerChange(pairs)
 	case len(rivals) > 1:
-		return p.answerRanking(rivals, scenarios), rivals
+		sentence, quoted = p.answerRanking(rivals, scenarios)
+		featured = rivals
+	default:
+		sentence, quoted = p.answerBest(usable)
+		featured = usable
 	}
-	return p.answerBest(usable), usable
+	return p.withDoubt(sentence, featured, quoted), featured
 }
 
-// withDoubt appends caveats to the summary sentence if the featured runs had failures or were
-// disturbed.
-func (p *page) withDoubt(sentence string, featured []*run) string {
+// withDoubt appends caveats to the summary sentence. A failure in any featured run needs one, but a
+// disturbance only in the quoted runs, whose figures the sentence gives.
+func (p *page) withDoubt(sentence string, featured, quoted []*run) string {
 	featured = only(featured, func(r *run) bool { return r.Problem == "" })
 	var doubts []string
 	for _, r := range featured {
@@ -63,7 +70,7 @@ func (p *page) withDoubt(sentence string, featured []*run) string {
 	switch measured := p.measured(); {
 	case len(measured) > 0 && !slices.ContainsFunc(measured, calm):
 		doubts = append(doubts, "other work disturbed the machine in every round")
-	case len(p.ladders) == 0 && slices.ContainsFunc(featured, func(r *run) bool { return r.Disturbed }):
+	case len(p.ladders) == 0 && slices.ContainsFunc(quoted, func(r *run) bool { return r.Disturbed }):
 		doubts = append(doubts, "some of these figures are from a disturbed machine")
 	}
 	if len(doubts) == 0 {
@@ -242,7 +249,7 @@ func (c *change) weight() (kind int, size float64) {
 
 // answerChange summarizes a comparison of files, or of configurations of one target. It starts with
 // the largest regression.
-func (p *page) answerChange(pairs []pair) (string, []*run) {
+func (p *page) answerChange(pairs []pair) (sentence string, featured, quoted []*run) {
 	var changes []change
 	for _, c := range pairs {
 		changes = append(changes, change{c, c.judge("put/s"), c.judge("p99")})
@@ -253,15 +260,15 @@ func (p *page) answerChange(pairs []pair) (string, []*run) {
 		return cmp.Or(kindA-kindB, cmp.Compare(sizeA, sizeB))
 	})
 	lead, name, base := with(c.run), p.label(c.run), p.label(c.base)
-	featured := only(p.Runs, func(r *run) bool { return r.Settings == c.run.Settings && !r.ceiling() })
+	featured = only(p.Runs, func(r *run) bool { return r.Settings == c.run.Settings && !r.ceiling() })
 	if c.run.Settings != c.base.Settings || len(featured) == 0 {
 		featured = []*run{c.base, c.run}
 		lead, name, base = "", name+aside(c.run.Settings), base+aside(c.base.Settings)
 	}
-	sentence := fmt.Sprintf("%s%s has %s throughput of %s%s and %s p99%s",
+	sentence = fmt.Sprintf("%s%s has %s throughput of %s%s and %s p99%s",
 		lead, name, multiple(&c.throughput, "the"), base, c.remark("put/s", &c.throughput),
 		multiple(&c.p99, "its"), c.remark("p99", &c.p99))
-	return sentence + tally(changes, &c) + ".", featured
+	return sentence + tally(changes, &c) + ".", featured, []*run{c.base, c.run}
 }
 
 // remark returns the verdict on a figure in parentheses. A ratio is taken within each round, while
@@ -346,11 +353,11 @@ func leaders(rivals []*run) (pair, Figure, Verdict) {
 
 // answerRanking summarizes a comparison of several targets. It also names the targets that lead in
 // other scenarios, so that the choice of scenario doesn't favor any of them.
-func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
+func (p *page) answerRanking(rivals []*run, scenarios [][]*run) (sentence string, quoted []*run) {
 	c, f, v := leaders(rivals)
 	best, next := p.label(c.run), p.label(c.base)
 	median := func(r *run) string { return f.rounded(side(f.values(r.group.Rounds)).Median) }
-	sentence := fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, median(c.run))
+	sentence = fmt.Sprintf("%s%s has the shortest %s (%s)", with(c.run), best, f.Name, median(c.run))
 	second := median(c.base)
 	if f.Better == More {
 		sentence = fmt.Sprintf("%s%s answers the most writes a second (%s at a p99 of %s)",
@@ -358,8 +365,13 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 		second += " at " + c.base.latency("p99")
 	}
 	sentence += fmt.Sprintf(", followed by %s (%s)", next, second)
+	quoted = []*run{c.run, c.base}
 	if len(rivals) > 2 {
 		sentence += " and " + setting.Plural(len(rivals)-2, "other")
+	}
+	// A disturbance may be the reason why a target ranks lower.
+	if behind := only(rivals, func(r *run) bool { return r.Disturbed && !slices.Contains(quoted, r) }); len(behind) > 0 {
+		sentence += fmt.Sprintf(" (%d disturbed)", len(behind))
 	}
 	switch v.Word {
 	case wordNoise:
@@ -386,22 +398,23 @@ func (p *page) answerRanking(rivals []*run, scenarios [][]*run) string {
 	if len(others) > 0 {
 		sentence += "; " + enumerate(others)
 	}
-	return sentence + "."
+	return sentence + ".", quoted
 }
 
 // answerBest summarizes runs that have nothing to be compared with, by describing the one with the
 // highest throughput.
-func (p *page) answerBest(usable []*run) string {
+func (p *page) answerBest(usable []*run) (sentence string, quoted []*run) {
 	byThroughput := func(a, b *run) int { return cmp.Compare(a.throughput(), b.throughput()) }
 	r := slices.MaxFunc(usable, byThroughput)
+	quoted = []*run{r}
 	if r.throughput() == 0 {
-		return "No write was answered."
+		return "No write was answered.", usable
 	}
 	lead := with(r)
 	if len(usable) > 1 {
 		lead = "At its best" + aside(r.Settings) + ", "
 	}
-	sentence := fmt.Sprintf("%s%s answers %s writes a second, half of them within %s and 99 %% within %s",
+	sentence = fmt.Sprintf("%s%s answers %s writes a second, half of them within %s and 99 %% within %s",
 		lead, p.label(r), rateText(r.throughput()), r.latency("p50"), r.latency("p99"))
 	if reads := r.group.Value("reads.per_s"); reads > 0 {
 		sentence += ", beside " + rateText(reads) + " reads a second"
@@ -409,7 +422,7 @@ func (p *page) answerBest(usable []*run) string {
 	if key := &r.group.Key; recovery.expected(key) {
 		took := side(recovery.values(r.group.Rounds)).Median
 		if math.IsInf(took, 1) {
-			return sentence + "; it did not recover from the event " + key.Event + "."
+			return sentence + "; it did not recover from the event " + key.Event + ".", quoted
 		}
 		sentence += "; it recovers from the event " + key.Event + " in " + latency(took)
 	}
@@ -419,6 +432,7 @@ func (p *page) answerBest(usable []*run) string {
 	if len(durable) > 0 && !slices.Contains(durable, r) {
 		best := slices.MaxFunc(durable, byThroughput)
 		sentence += "; the best rate on disk is " + rateText(best.throughput()) + aside(best.Settings)
+		quoted = append(quoted, best)
 	}
-	return sentence + "."
+	return sentence + ".", quoted
 }

@@ -203,3 +203,30 @@ func TestPageOfASearchLeavesOutSpoiledProbes(t *testing.T) {
 		t.Errorf("the summary has a p99 of %s for a rate that met its goal of 5 ms; disturbed: %v", r.latency("p99"), r.Disturbed)
 	}
 }
+
+func TestSummaryDoubtsOnlyTheFiguresThatItGives(t *testing.T) {
+	const doubt = "some of these figures are from a disturbed machine"
+	for disturbed, want := range map[string]bool{"slow": false, "best on disk": true, "best": true} {
+		rows := edited(namedRows("slow", "best on disk", "best"), func(r *result.Result) {
+			if r.Store = "wal"; r.Row == "best" {
+				r.Store = "memory"
+			}
+			if r.Row == disturbed {
+				r.Disturbed = "busy"
+			}
+		})
+		var terminal strings.Builder
+		PrintAnswer(&terminal, rows)
+		for _, text := range []string{newPage([]Source{{Results: rows}}).Answer, terminal.String()} {
+			if strings.Contains(text, doubt) != want {
+				t.Errorf("the row %q was disturbed, and the summary is %q", disturbed, text)
+			}
+		}
+	}
+
+	third := disturb(judgeable("c", 1, 100, 900), 1, 2, 3)
+	ranked := slices.Concat(judgeable("millrace", 1, 1000, 900), judgeable("b", 1, 500, 900), third)
+	if text := newPage([]Source{{"f", ranked}}).Answer; !strings.HasSuffix(text, "and 1 other (1 disturbed).") {
+		t.Errorf("the last of three targets was disturbed, and the summary is %q", text)
+	}
+}

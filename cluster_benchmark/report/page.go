@@ -90,7 +90,6 @@ func newPageWith(sources []Source, partners func(*page, *run) []*result.Group) *
 	p.Hosts = hostsTable(sources)
 	var featured []*run
 	p.Answer, featured = p.answer()
-	p.Answer = p.withDoubt(p.Answer, featured)
 	p.Data = p.charts(featured)
 	return p
 }

@@ -47,7 +47,7 @@ func areOfOneRun(sources []Source) bool {
 }
 
 func (p *page) printAnswer(w io.Writer) {
-	sentence := p.withDoubt(p.answer())
+	sentence, _ := p.answer()
 	// The sentence skips unusable results, and must not make such a run look good.
 	unusable := func(r result.Result) bool { return r.Problem() != "" && !invalidProbe(&r) }
 	failed := only(p.Runs, func(r *run) bool { return slices.ContainsFunc(r.all.Rounds, unusable) })
