@@ -3,14 +3,13 @@ package report
 import (
 	"fmt"
 	"io"
-	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/cluster_benchmark/result"
-	"github.com/millrace/millrace/cluster_benchmark/setting"
 )
 
-// causes returns the notes that belong directly below a table of rates: what limited them, and what
-// a user's Apply answered.
+// causes returns the notes that belong directly below a terminal's short table of rates: what limited
+// them, and what a user's Apply answered.
 func causes(sources ...Source) []Note {
 	return collect(sources, noteBottleneck, noteTraffic, noteLags, noteAnswers)
 }
@@ -22,16 +21,11 @@ func PrintCauses(w io.Writer, results []result.Result) {
 		printBriefly(w, causes(source))
 		return
 	}
-	t := limitsTable(limits)
+	t := limitsTable(limits, result.Groups(results))
+	t.Head = strings.ToLower(t.Title)
 	fmt.Fprintln(w)
 	t.Print(w, true)
 	fmt.Fprintln(w, t.About)
-	untimed := func(r result.Result) bool {
-		return r.Target == setting.Millrace && r.Store == setting.StoreMemory && r.Busy == nil
-	}
-	if slices.ContainsFunc(results, untimed) {
-		fmt.Fprintln(w, "Rows with the log in memory are left out, since timing their parts would slow them.")
-	}
 	printBriefly(w, collect([]Source{source}, noteLags, noteAnswers))
 }
 

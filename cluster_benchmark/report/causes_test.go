@@ -17,5 +17,5 @@ func TestLimitAndAnswersStandBelowTheTable(t *testing.T) {
 	s := Source{Name: "new", Results: []result.Result{r}}
 	inOrder(t, printedText(s.Results), "1.50 s\nLimit: Apply (busy: Apply 93 %", "\nAnswers of Apply: \"<bad>\" 100 %\n")
 	inOrder(t, comparisonText(t, old, s), "\nrounds ", " 1\nLimit: B: Apply", "\nAnswers of Apply: B: ", "No verdict")
-	inOrder(t, written(t, s), `id="summary"`, "Limit:</b> Apply (busy: Apply 93 %", "&lt;bad&gt;", `id="sweep"`)
+	inOrder(t, written(t, s), `id="summary"`, "&lt;bad&gt;", `id="limits"`, `>Apply</td><td class="n">93 %<`, `id="sweep"`)
 }

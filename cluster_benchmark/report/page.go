@@ -35,7 +35,7 @@ type page struct {
 	Compared []*Table          // one table per baseline
 	Measured map[string]*Table // by ID
 
-	Causes      []Note // see [causes]
+	Causes      []Note // stand below the summary
 	Warnings    []Note
 	SetUps      []Note
 	Differences []unlike
@@ -284,7 +284,7 @@ func (p *page) addRemarks(sources []Source) {
 	// Put safety problems first, since the end of a long list is collapsed.
 	slices.SortStableFunc(p.Problems, func(a, b Saying) int { return severity(b.Text) - severity(a.Text) })
 	p.Warnings = collect(sources, noteStatedFailures, noteWarnings, noteHosts, noteAbsent, notePauses(tails()), noteInvalidProbes)
-	p.Causes = causes(sources...)
+	p.Causes = collect(sources, noteLags, noteAnswers)
 	p.SetUps = collect(sources, noteLibraries, noteNodes, noteLeaders, noteHistograms)
 	for _, note := range slices.Concat(p.Warnings, p.SetUps) {
 		for i := range note.Of {

@@ -25,6 +25,7 @@ func (p *page) addTables() {
 	countImported(p.Measured["summary"])
 	addStageBars(p.Measured["stages"])
 	p.Measured["events"], p.Measured["profiles"] = p.eventsTable(), p.profilesTable()
+	p.Measured["limits"] = p.limitsTable()
 	for _, pairs := range groupBy(p.pairs, func(c pair) string { return c.baseName }) {
 		p.Compared = append(p.Compared, comparedTable(pairs, len(p.Compared)))
 	}

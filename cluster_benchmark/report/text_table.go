@@ -48,6 +48,19 @@ func (t *Table) filled(column int) bool {
 	return slices.ContainsFunc(t.Rows, func(r Row) bool { return r.Cells[column].Text != "" })
 }
 
+// dropEmptyColumns removes the columns without any text.
+func (t *Table) dropEmptyColumns() {
+	for i := len(t.Columns) - 1; i >= 0; i-- {
+		if t.filled(i) {
+			continue
+		}
+		t.Columns = slices.Delete(t.Columns, i, i+1)
+		for j := range t.Rows {
+			t.Rows[j].Cells = slices.Delete(t.Rows[j].Cells, i, i+1)
+		}
+	}
+}
+
 // textColumns returns the names of the rows, and the columns to print.
 func (t *Table) textColumns(all bool, room int) []textColumn {
 	names := []string{t.Head}
