@@ -34,6 +34,7 @@ type output struct {
 	quiet             bool
 	namedPeers        bool // --peer was given
 	all               bool // tables, also those of stages and the machine
+	oneScreen         bool // since a page has the rest
 	stdout, stderr    io.Writer
 	prefix            string // comes before the profile in the name of the result file
 
@@ -143,7 +144,12 @@ func (o *output) told() io.Writer {
 // finish prints the table and the paths of the files.
 func (o *output) finish(results []result.Result) {
 	w := o.told()
-	report.Print(w, results, o.all)
+	if o.oneScreen {
+		report.PrintBrief(w, results)
+		fmt.Fprintln(w, "The report has the loads, limits and warnings of all rows; --details also prints them.")
+	} else {
+		report.Print(w, results, o.all)
+	}
 	fmt.Fprintf(w, "Results: %s\n", brief.Line(o.results()))
 	o.listFiles(w)
 }

@@ -283,7 +283,7 @@ func TestStandardOutputThatFails(t *testing.T) {
 func TestRefusedRunLeavesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	long := strings.Repeat("x", 1<<20)
-	tested := map[string]bool{"quiet": true, "help": true, "stages": true} // flags without a value
+	tested := map[string]bool{"quiet": true, "details": true, "help": true, "stages": true} // flags without a value
 	for _, args := range [][]string{
 		{"--target", long}, {"--nodes", "0"}, {"--clients", "-1"}, {"--inflight", "x"}, {"--batch", "0"}, {"--payload", long}, {"--rate", "-1"},
 		{"--sync-time", "1s"}, {"--arrivals", "never"}, {"--read-ratio", "2"}, {"--read", "x"}, {"--event", "rain"}, {"--duration", "1ns"}, {"--warmup", "-1s"},

@@ -32,10 +32,18 @@ func TestMillionNamesItsRowsAndWritesThePage(t *testing.T) {
 	if err != nil || len(results) != 8 {
 		t.Fatalf("%d results, want 8; the page: %v", len(results), err)
 	}
-	for _, want := range []string{"only counts and hashes writes", "GOGC is 400", "a map of 100,000 keys", "GOGC 100"} {
+	for _, want := range []string{"only counts and hashes writes", "GOGC is 400"} {
 		if !strings.Contains(stdout, want) || !strings.Contains(string(page), want) {
 			t.Errorf("%q is missing from the page or from\n%s", want, stdout)
 		}
+	}
+	for _, want := range []string{"a map of 100,000 keys", "GOGC 100", "What limits the rate"} {
+		if !strings.Contains(string(page), want) {
+			t.Errorf("%q is missing from the page", want)
+		}
+	}
+	if strings.Count(stdout, "\n─") != 1 || strings.Count(stdout, "\n") > 28 {
+		t.Errorf("want one table on one screen:\n%s", stdout)
 	}
 	for _, r := range results {
 		if r.Row == "" || !r.Safety.OK || !strings.Contains(stdout, "\n"+r.Row+"  ") || !strings.Contains(string(page), r.Row) {
@@ -51,6 +59,20 @@ func profileWithRows(t *testing.T, rows string) string {
 		t.Fatal(err)
 	}
 	return file
+}
+
+func TestDetailsOfRowsArePrintedOnRequest(t *testing.T) {
+	t.Parallel()
+	profile := profileWithRows(t, "{few: {clients: 2, keys: 100, gogc: 100}, many: {clients: 4}}")
+	for flag, want := range map[string]bool{"--details=false": false, "--details": true} {
+		code, stdout, stderr := measured(func() (int, string, string) {
+			return try("run", profile, "--duration", "100ms", "--warmup", "0s", "--out", t.TempDir(), flag)
+		})
+		loads := strings.Contains(stdout, "a map of 100 keys") && strings.Contains(stdout, "GOGC 100")
+		if code != exitOK || loads != want || !strings.Contains(stdout, "\nSafety: ") || !strings.Contains(stdout, "\nReport: ") {
+			t.Errorf("%s: exit code %d: %s\n%s", flag, code, stderr, stdout)
+		}
+	}
 }
 
 func TestRowsReachCSVAndCompare(t *testing.T) {

@@ -8,6 +8,7 @@
 //	                                   [Judge]: ratio, [Interval], a word ---> [FailAbove], [Limit]: a [Gate] with its checks
 //
 //	[Print]      after a run, and [Write], a self-contained HTML file: the same tables, remarks and figures
+//	[PrintBrief] one screen of these, after a run that also writes the page
 //	[Compare]    a block per scenario that sources share: figures, spread, ratios, verdicts, and latency by percentile
 //	[Verdicts]   the same comparison with its gates, as Markdown or JSON
 //
@@ -52,9 +53,9 @@
 // and verdicts.go, their output; page.go, the page on results, with answer.go, page_tables.go,
 // charts.go, over_time.go and support.go; rates.go, open loops at several rates; imported.go,
 // histogram files; names.go and rows.go, the names of runs, named rows and short sweeps; screen.go,
-// text_table.go and text_answer.go, the layout in a terminal; rounds.go and marks.go, warnings of
-// rounds and their cells; probes.go, the figures of a rate search; causes.go with bottleneck.go and
-// answers.go, the lines below a table; machines.go, where nodes ran; html.go, what any page has;
-// picture.go, histograms.go, histograms_svg.go and over_time_svg.go, the SVG images.
+// text_table.go, text_answer.go and text_brief.go, the layout in a terminal; rounds.go and
+// marks.go, warnings of rounds and their cells; probes.go, the figures of a rate search; causes.go
+// with bottleneck.go and answers.go, what limits a rate; machines.go, where nodes ran; html.go, what
+// any page has; picture.go, histograms.go, histograms_svg.go and over_time_svg.go, the SVG images.
 // browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

@@ -103,6 +103,8 @@ type Table struct {
 	Head      string   // title of the first column, which names the rows
 	Columns   []Column
 	Rows      []Row
+	// marksExplained tells the reader where the warnings of the marks are, if not below the table.
+	marksExplained string
 }
 
 // Column describes a data column. The column of row names has no Column.

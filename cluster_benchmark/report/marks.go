@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -68,5 +69,5 @@ func (t *Table) marksAbout(all bool) string {
 	if len(used) == 0 {
 		return ""
 	}
-	return strings.Join(used, "; ") + " (see below)"
+	return strings.Join(used, "; ") + aside(cmp.Or(t.marksExplained, "see below"))
 }

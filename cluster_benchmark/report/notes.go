@@ -21,9 +21,14 @@ type Note struct {
 
 // notes prints all remarks about results, problems first. shown has the [tails] in the tables.
 func notes(w io.Writer, results []result.Result, shown []Figure) {
-	rounds := 0
+	printFindings(w, results)
+	printNotes(w, notesOn(shown, Source{Results: results}))
+	printRoundsAndSafety(w, results)
+}
+
+// printFindings prints the reasons why results can't be used.
+func printFindings(w io.Writer, results []result.Result) {
 	for i := range results {
-		rounds = max(rounds, results[i].Round)
 		for _, f := range results[i].Findings() {
 			fmt.Fprintf(w, "%s: %s\n", f.Title, results[i].Measurement())
 			for _, line := range f.Lines {
@@ -31,7 +36,14 @@ func notes(w io.Writer, results []result.Result, shown []Figure) {
 			}
 		}
 	}
-	printNotes(w, notesOn(shown, Source{Results: results}))
+}
+
+// printRoundsAndSafety says which rounds the figures cover, and what the safety checks proved.
+func printRoundsAndSafety(w io.Writer, results []result.Result) {
+	rounds := 0
+	for i := range results {
+		rounds = max(rounds, results[i].Round)
+	}
 	if rounds > 1 {
 		fmt.Fprintf(w, "Medians over %d rounds; max is the highest of any round.\n", rounds)
 	}
@@ -117,6 +129,8 @@ func eachRound(results []result.Result, visit func(r *result.Result, run string)
 
 func roundOf(run string, r *result.Result) string { return fmt.Sprintf("%s, round %d: ", run, r.Round) }
 
+const disturbedWarning = "Warning: other work on the machine disturbed these runs, and another run may differ"
+
 // roundWarnings returns the conditions that make the figures of a round less reliable or
 // incomplete.
 func roundWarnings(results []result.Result) (all []roundWarning) {
@@ -132,7 +146,7 @@ func roundWarnings(results []result.Result) (all []roundWarning) {
 			all = append(all, roundWarning{text: text, run: run, round: r.Round, label: label, detail: detail, size: size})
 		}
 		if r.Disturbed != "" {
-			say("Warning: other work on the machine disturbed these runs, and another run may differ", round, r.Disturbed, coresLost(r))
+			say(disturbedWarning, round, r.Disturbed, coresLost(r))
 		}
 		if r.LoadUnknown {
 			say("Warning: the system does not report its load, so other work may have disturbed these runs", "", run, 0)

@@ -76,23 +76,11 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	w = Wrapped(w)
 	PrintAnswer(w, results)
 	groups := result.Groups(results)
-	same := heading(groups)
-	names, targets := settings(groups), distinct{}
-	for i := range groups {
-		targets = targets.add(groups[i].Key.Subject())
-	}
-	for i := range names {
-		// If there is only one target, the heading names it, so the rows need not.
-		if len(targets) > 1 || names[i] == "" {
-			names[i] = join(groups[i].Key.Subject(), names[i])
-		}
-	}
-	others := only(targets, func(name string) bool { return name != results[0].Workload })
-	fmt.Fprintf(w, "%s: %s\n", Title(&results[0]), strings.Join(append(others, same...), ", "))
-	fmt.Fprintf(w, "%s\n\n", strings.Join(machines(results), "\n"))
+	names := printHeading(w, results, groups)
+	compared := slices.ContainsFunc(groups, func(g result.Group) bool { return g.Key.Subject() != groups[0].Key.Subject() })
 	var shown []Figure
 	explained := false // the first table has the rates
-	for _, t := range printed(groups, len(targets) > 1, all) {
+	for _, t := range printed(groups, compared, all) {
 		if len(t.Rows) == 0 {
 			continue
 		}
@@ -113,6 +101,26 @@ func Print(w io.Writer, results []result.Result, all bool) {
 	printRows(w, groups)
 	explain(w, groups)
 	notes(w, results, shown)
+}
+
+// printHeading prints what the groups have in common and where they ran. It returns the names of
+// their rows.
+func printHeading(w io.Writer, results []result.Result, groups []result.Group) (names []string) {
+	var targets distinct
+	for i := range groups {
+		targets = targets.add(groups[i].Key.Subject())
+	}
+	names = settings(groups)
+	for i := range names {
+		// If there is only one target, the heading names it, so the rows need not.
+		if len(targets) > 1 || names[i] == "" {
+			names[i] = join(groups[i].Key.Subject(), names[i])
+		}
+	}
+	others := only(targets, func(name string) bool { return name != results[0].Workload })
+	fmt.Fprintf(w, "%s: %s\n", Title(&results[0]), strings.Join(append(others, heading(groups)...), ", "))
+	fmt.Fprintf(w, "%s\n\n", strings.Join(machines(results), "\n"))
+	return names
 }
 
 // Title returns the name of a result's run: that of a user's workload, or else the profile's.
