@@ -50,13 +50,19 @@ func compareCommand(stdout, stderr io.Writer) *cobra.Command {
 rounds, their spread, the ratio to the first file that has it, a verdict, and latency by percentile. If no scenario is
 shared, results that differ in one setting are compared, and the setting is named. A single file with one target is
 compared by where its nodes ran or by a setting that it sweeps, or else by its named rows. --row chooses rows.
+Named rows may differ in any number of settings, and are compared with the first. If they sweep a setting, its values are usually compared
+within each row; the heading says what is compared.
 
 ` + verdictsHelp + `
+
+A run prepares 64 MiB of log files before the first write, and takes a snapshot every 32 MiB so that the log can reuse them. A log without
+these files is slower at first, so a different or unrecorded set-up is pointed out.
 
 Files may be compressed with gzip or zstd. Duplicate results count once. A file with results of several commits or
 machines, as from "versus --json", is treated as one file for each.
 
 ` + histogramsHelp + ` They are shown beside each scenario of the other files.
+"report --help-all" has the details of these formats, and the size limits of all files.
 
 --csv writes the compared results in the format of "run". "report --csv" takes any files, even a single one.
 

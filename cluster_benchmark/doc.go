@@ -57,9 +57,10 @@
 //
 // # Reading order
 //
-// main.go and command.go, the commands; flags.go; help.go; runner.go, a run; peers.go, a run with
-// other libraries; hosts.go, on other machines; maxrate.go and maxrate_search.go, the search for
-// the highest rate; compare.go; versus.go, versus_workloads.go and checkout.go, two interleaved
-// builds; chaos.go; report.go; node_command.go; with.go, a user's workload; output.go, files.go,
-// filenames.go and directories.go, output files; descriptors.go; errors.go.
+// main.go and command.go, the commands; flags.go; help.go and help_topics.go; runner.go, a run;
+// peers.go, a run with other libraries; hosts.go, on other machines; maxrate.go and
+// maxrate_search.go, the search for the highest rate; compare.go; versus.go, versus_workloads.go
+// and checkout.go, two interleaved builds; chaos.go; report.go; node_command.go; with.go, a user's
+// workload; output.go, files.go, filenames.go and directories.go, output files; descriptors.go;
+// errors.go.
 package main

@@ -46,7 +46,9 @@ for a README. --histogram-svg writes one of latency histograms, and also takes h
 In both, each run uses its undisturbed rounds if there are at least six.
 With any of these flags, a page is written only if --html names one.
 
-Exit codes: 0; 1 if a file or standard output could not be written completely; 2 if a file has no results or can't be created.`,
+Exit codes: 0; 1 if a file or standard output could not be written completely; 2 if a file has no results or can't be created.
+
+` + fileTopics,
 		Example: `  cluster_benchmark report results/sweep.jsonl
   cluster_benchmark report results/old.jsonl results/new.jsonl --html old-new.html
   cluster_benchmark report results/*.jsonl --csv all.csv

@@ -43,7 +43,10 @@
 //   - "disturbance" has other load on the machine. [FindDisturbed] decides when that is too much.
 //     The loops of "awake" count neither there nor in cpu_s.
 //   - "pauses" has the times at which the machine itself stood still; see [Pauses.Explains]. They
-//     affect no verdict.
+//     affect no verdict. Their fields are absent if they could not be measured.
+//   - "busy", "node_loads", "thread_waits" and "loopback_round_trip_us" are the evidence for
+//     [Group.Bottleneck].
+//   - If the suite was built without git, "commit" is "unknown" and "dirty" is null.
 //
 // # Validity
 //

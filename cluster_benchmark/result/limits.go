@@ -8,7 +8,7 @@ import (
 
 // A file within its size limit could still take gigabytes or minutes, since repetitions compress
 // a thousandfold, and three bytes of JSON can become a struct of hundreds. These limits are far
-// beyond real files. The suite's README states them.
+// beyond real files. "report --help-all" states them.
 const (
 	linesMax = 4_000_000
 	// itemsMax bounds the items of all JSON lists together, and listItemsMax those of one list or
