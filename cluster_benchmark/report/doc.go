@@ -56,6 +56,6 @@
 // text_table.go, text_answer.go and text_brief.go, the layout in a terminal; rounds.go and
 // marks.go, warnings of rounds and their cells; probes.go, the figures of a rate search; causes.go
 // with bottleneck.go and answers.go, what limits a rate; machines.go, where nodes ran; html.go, what
-// any page has; picture.go, histograms.go, histograms_svg.go and over_time_svg.go, the SVG images.
+// any page has; picture.go, histograms.go and histograms_svg.go, the SVG images.
 // browser_test.go opens pages in Chromium, where go test has the tag browser.
 package report

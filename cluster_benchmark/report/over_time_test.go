@@ -1,7 +1,6 @@
 package report
 
 import (
-	"encoding/xml"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -53,11 +52,6 @@ func TestOutageIsNoSlope(t *testing.T) {
 		if got, want := fmt.Sprint(d.T, d.Ops, areKnown(d.Max)), "[1 2 3 22 23] [500 500 0 0 500] [true true false false true]"; got != want {
 			t.Errorf("%s: times, rates and latencies are %s, want %s", name, got, want)
 		}
-		series := s.Results[0].Series
-		picture := (&OverTime{Rate: series, Latencies: []NamedSeries{{"a", series}}}).SVG()
-		if got := strings.Count(picture, "h0"); got != 3 {
-			t.Errorf("%s: the picture has %d strokes, want one for the rate and two for the latency", name, got)
-		}
 	}
 }
 
@@ -77,14 +71,6 @@ func TestRunOverTimeLeadsWithItsCourse(t *testing.T) {
 		`id="chart-rate"`, `id="chart-latency"`, `id="chart-percentiles"`, `"faults":[{"from":0.5,"to":1.5,"number":1,`)
 	if strings.Contains(text, "<b>the") || strings.Count(text, `id="chart-rate"`) != 1 || strings.Contains(text, `id="events"`) {
 		t.Error("the fault's name became markup, a chart appears twice, or there is a table of the suite's events")
-	}
-	var picture struct {
-		Texts []string `xml:"text"`
-	}
-	r := &log.Results[0]
-	svg := (&OverTime{Title: name, RateTitle: name, Rate: r.Series, Latencies: []NamedSeries{{name, r.Series}}, Faults: r.Events}).SVG()
-	if err := xml.Unmarshal([]byte(svg), &picture); err != nil || !slices.Contains(picture.Texts, "1: "+name) {
-		t.Errorf("%v; the picture has the texts %q", err, picture.Texts)
 	}
 
 	short := measured("millrace", 1, 1, 1000, 10)
