@@ -39,6 +39,10 @@ func above[T amount](bound T, want string) limit[T] {
 	return limit[T]{func(v T) bool { return v > bound }, want}
 }
 
+func atLeast[T amount](least T) limit[T] {
+	return limit[T]{func(v T) bool { return v >= least }, fmt.Sprint(least, " or more")}
+}
+
 func atMost[T amount](most T, remark string) limit[T] {
 	return limit[T]{func(v T) bool { return v <= most }, fmt.Sprint("at most ", most, remark)}
 }

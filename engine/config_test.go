@@ -189,6 +189,9 @@ func TestConfigRefusals(t *testing.T) {
 		"Keep": true, "RuleVersionMax": true, "SnapshotFS": true, "LeaseReads": true, "Stages": true, "SyncTime": true, "ApplyTime": true, "Observers": true, "SpareBytes": true, "NoTransferOnClose": true,
 		"hidden": true, "windowInBytes": true, "generatedID": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Config]()) {
+		if !anything[f.Name] && hasRange(f) {
+			continue
+		}
 		if tested[f.Name] == anything[f.Name] {
 			t.Errorf("field %s: tested %v, takes anything %v", f.Name, tested[f.Name], anything[f.Name])
 		}
@@ -369,4 +372,18 @@ func TestConfigSharesNothingWithTheCaller(t *testing.T) {
 	if kept.Join[0] == "" || kept.Observers[0] == nil || len(kept.LogLevels) == 0 {
 		t.Errorf("the caller's changes show in Join %q, Observers %v or LogLevels %v", kept.Join, kept.Observers, kept.LogLevels)
 	}
+}
+
+// hasRange reports whether the table of settings refuses an extreme value of a number.
+func hasRange(f reflect.StructField) bool {
+	return slices.ContainsFunc([]int64{-1, math.MaxInt}, func(value int64) bool {
+		var c Config
+		field := reflect.ValueOf(&c).Elem().FieldByIndex(f.Index)
+		if !field.CanInt() {
+			return false
+		}
+		field.SetInt(value)
+		refused, ok := errors.AsType[*ConfigError](c.applyTable())
+		return ok && refused.Field == f.Name
+	})
 }

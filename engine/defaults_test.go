@@ -39,7 +39,7 @@ func numericDefaults(t *testing.T) map[string][]int64 {
 	return all
 }
 
-const quantityPattern = `\b(\d+(?:,\d{3})*)(?: (us|ms|s|KiB|MiB|GiB))?\b`
+const quantityPattern = `\b(\d+(?:,\d{3})*)(?: (us|ms|s|minutes|KiB|MiB|GiB))?\b`
 
 var (
 	quantity = regexp.MustCompile(quantityPattern)
@@ -53,7 +53,7 @@ var (
 // quantities returns the numbers in a text, as nanoseconds or bytes if they have a unit.
 func quantities(text string) (all []int64) {
 	units := map[string]int64{
-		"": 1, "us": int64(time.Microsecond), "ms": int64(time.Millisecond), "s": int64(time.Second),
+		"": 1, "us": int64(time.Microsecond), "ms": int64(time.Millisecond), "s": int64(time.Second), "minutes": int64(time.Minute),
 		"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30,
 	}
 	for _, m := range quantity.FindAllStringSubmatch(notADefault.ReplaceAllString(text, ""), -1) {

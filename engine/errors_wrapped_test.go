@@ -223,3 +223,25 @@ func TestNotDoneNeedsTheEnginesEvidence(t *testing.T) {
 		}
 	}
 }
+
+// tries is a program's error that gets the methods of its last attempt.
+type tries struct {
+	*engine.NotLeaderError
+	all []error
+}
+
+func (e *tries) Unwrap() []error { return e.all }
+
+type expired struct{ *engine.SessionExpiredError }
+
+func TestEmbeddedErrorDoesNotSpeakForItsWrapper(t *testing.T) {
+	t.Parallel()
+	last := &engine.NotLeaderError{}
+	if got := engine.FateOf(&tries{last, []error{&engine.UnknownError{Cause: io.EOF}, last}}); got != engine.FateUnknown {
+		t.Errorf("a timeout and then a refusal are %v, want unknown", got)
+	}
+	own := &expired{&engine.SessionExpiredError{NoEffect: true}}
+	if got, _ := errors.AsType[*expired](&engine.ContextError{Err: context.Canceled, Cause: own}); got != own {
+		t.Errorf("the program finds %v in the cause, want its own error", got)
+	}
+}

@@ -84,7 +84,7 @@ func (l *lister) text(t types.Type) string {
 	case *types.Named:
 		name, known := l.names[t.Obj()]
 		if known && types.IsInterface(t) {
-			// Programs can't tell it from an alias of an interface with the same methods.
+			// Only reflection tells it from an alias of an interface with the same methods.
 			return l.text(t.Underlying())
 		}
 		if !known {

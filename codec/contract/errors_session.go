@@ -36,7 +36,12 @@ func (e *SessionExpiredError) Error() string {
 func (*SessionExpiredError) Outcome() fate.Unknown { return fate.Unknown{} }
 
 // InCause returns what stays true in the cause of a [ContextError]: all but NoEffect.
-func (e *SessionExpiredError) InCause() error { return &SessionExpiredError{Session: e.Session} }
+func (e *SessionExpiredError) InCause() error {
+	if !e.NoEffect {
+		return e
+	}
+	return &SessionExpiredError{Session: e.Session}
+}
 
 // Is lets FateOf see the outcome through a wrapper that passes on only errors.Is.
 func (e *SessionExpiredError) Is(target error) bool { return target == fate.Unknown{} }
@@ -122,6 +127,9 @@ func (*SessionAnsweredError) Outcome() fate.Unknown { return fate.Unknown{} }
 
 // InCause returns what stays true in the cause of a [ContextError]: all but NoEffect.
 func (e *SessionAnsweredError) InCause() error {
+	if !e.NoEffect {
+		return e
+	}
 	return &SessionAnsweredError{Session: e.Session, Serial: e.Serial, Answered: e.Answered}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"reflect"
 )
 
 // NotDone says that a call has had no effect, and what its caller can do. The values are those of
@@ -38,6 +39,21 @@ func (Done) Error() string    { return "the call took effect" }
 type Stating[O NotDone | Unknown | Done] interface {
 	error
 	Outcome() O
+}
+
+// IsDeclaring reports whether the methods of an error are its own. A program's type that embeds one
+// of our errors gets them too, but may stand for other attempts as well.
+func IsDeclaring(err any) bool {
+	t := reflect.TypeOf(err)
+	if t.Kind() != reflect.Pointer || t.Elem().Kind() != reflect.Struct {
+		return false
+	}
+	for field := range t.Elem().Fields() {
+		if field.Anonymous {
+			return false
+		}
+	}
+	return true
 }
 
 // values has the errors that [New] has made.

@@ -1,6 +1,10 @@
 package shipment
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/millrace/millrace/internal/fate"
+)
 
 // ErrRefused is wrapped by the error of a sender whose peer can't accept the snapshot. A retry may
 // succeed.
@@ -16,7 +20,7 @@ var ErrSuperseded = errors.New("the peer follows another leader")
 
 // ErrAbandoned is wrapped by the error of a sender whose snapshot failed while it was written. The
 // peer is not to blame.
-var ErrAbandoned = errors.New("the snapshot was not completed")
+var ErrAbandoned error = fate.Label("the snapshot was not completed")
 
 // ErrSilent is wrapped by the error of a sender whose peer has not answered for
 // [SenderConfig.SilenceMax].
