@@ -138,6 +138,6 @@ func TestCallFillsTwoCacheLines(t *testing.T) {
 func BenchmarkResultSums(b *testing.B) {
 	data := make([]byte, 16)
 	for i := codec.Index(1); b.Loop(); i++ {
-		hashResult(i, data)
+		hashResult(i, data, &checksummer{})
 	}
 }

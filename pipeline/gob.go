@@ -32,7 +32,7 @@ func hashGob(index codec.Index, data []byte) (sum uint64, isGob bool) {
 		case defines && (number < 2*gobFirstType-1 || body[len(body)-1] != 0):
 			return 0, false // a definition is a struct, which ends with a zero
 		case !defines:
-			sum, isGob = 3*sum+hashResult(index, body), true
+			sum, isGob = 3*sum+hashResult(index, body, &checksummer{}), true
 		}
 		data = rest[size:]
 	}

@@ -60,7 +60,7 @@ func TestGobIsSummedByItsValues(t *testing.T) {
 // Records are stored, so this hash must never change.
 func TestHashOfGobStays(t *testing.T) {
 	stream := []byte("\x1b\x7f\x03\x01\x01\x05reply\x01\xff\x80\x00\x01\x01\x01\x04Used\x01\x04\x00\x00\x00\x05\xff\x80\x01\x0a\x00")
-	if sum, _ := hashGob(7, stream); sum != hashResult(7, []byte{1, 10, 0}) {
+	if sum, _ := hashGob(7, stream); sum != hashResult(7, []byte{1, 10, 0}, &checksummer{}) {
 		t.Errorf("the sum is %#x, want that of the value", sum)
 	}
 }
