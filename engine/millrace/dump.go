@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -52,7 +53,7 @@ codes escaped; other data as hex digits after "hex:". With --json, data is in th
 		Example: "  millrace dump kv-data/1 --from 100 --to 200\n  millrace dump kv-data/1 --json | jq -r 'select(.kind == \"normal\").text'",
 		RunE: markFailures(func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(dataForms, form) {
-				return usagef("--data is %s, want %s", readable([]byte(form)), strings.Join(dataForms, ", "))
+				return usagef("--data is %s, want %s", appendReadable(nil, []byte(form)), strings.Join(dataForms, ", "))
 			}
 			if to != 0 && to < from {
 				return usagef("--from %d --to %d, want a range that doesn't end before it begins", from, to)
@@ -153,6 +154,9 @@ type sessionInfo struct {
 }
 
 func (p *dumper) entry(e *engine.Entry, committed bool) error {
+	if !p.asJSON && e.Kind == engine.EntryNormal {
+		return p.printLine(e, "", e.Data)
+	}
 	out := entry{position: at(e.ID), Kind: e.Kind.String(), Committed: committed}
 	data, about := e.Data, ""
 	switch e.Kind {
@@ -192,23 +196,31 @@ func (p *dumper) entry(e *engine.Entry, committed bool) error {
 		}
 		return printJSON(p.out, &out)
 	}
+	return p.printLine(e, about, data)
+}
+
+// printLine allocates nothing for most entries, since a log has millions.
+func (p *dumper) printLine(e *engine.Entry, about string, data []byte) error {
 	if p.columns == "" || e.ID.Leader != p.leader || e.Kind != p.kind {
 		p.leader, p.kind, p.columns = e.ID.Leader, e.Kind, fmt.Sprintf("  %-17v  %-10s  ", e.ID.Leader, e.Kind)
 	}
-	p.line = append(fmt.Appendf(p.line[:0], "%8d", uint64(e.ID.Index)), p.columns...)
-	p.line = append(append(p.line, oneLine(about)...), p.inText(data)...)
+	const spaces = "        "
+	var digits [20]byte
+	index := strconv.AppendUint(digits[:0], uint64(e.ID.Index), 10)
+	p.line = append(append(p.line[:0], spaces[min(len(index), len(spaces)):]...), index...)
+	p.line = p.appendText(append(append(p.line, p.columns...), oneLine(about)...), data)
 	_, err := p.out.Write(append(bytes.TrimRight(p.line, " "), '\n'))
 	return err
 }
 
-func (p *dumper) inText(data []byte) string {
-	switch p.data {
-	case "hex":
-		return hex.EncodeToString(data)
-	case "base64":
-		return base64.StdEncoding.EncodeToString(data)
+func (p *dumper) appendText(line, data []byte) []byte {
+	switch {
+	case p.data == "hex":
+		return hex.AppendEncode(line, data)
+	case p.data == "base64":
+		return base64.StdEncoding.AppendEncode(line, data)
 	}
-	return readable(data)
+	return appendReadable(line, data)
 }
 
 // inJSON returns data in one of three forms.

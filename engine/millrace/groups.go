@@ -4,10 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"iter"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/millrace/millrace/engine"
 )
 
 // groupOrAll is the flag --group of commands that can change all groups at once.
@@ -32,38 +38,14 @@ func (c *cluster) acceptsAll(cmd *cobra.Command) {
 	f.Value, f.Usage = groupOrAll{f.Value, &c.allGroups}, "`ID` of the group, if the program has several, or all for every group"
 }
 
-// eachGroup runs an action in the named group. With --group all, it runs the action in each group
-// that has any of the members, or in all if none are given. least is the minimum number of the
-// members that must exist. A failure in one group doesn't stop the others, and groups without a
-// leader come last. A repeated command skips or confirms the finished groups.
+// eachGroup runs an action in the named group, or with --group all in each of [cluster.groupsWith]. A
+// failure in one group doesn't stop the others. A repeated command skips or confirms the finished groups.
 func (c *cluster) eachGroup(ctx context.Context, members []string, least int, work func() error) error {
 	if !c.allGroups {
 		return work()
 	}
-	all, err := c.surveyAll(ctx)
-	if err != nil {
-		return err
-	}
-	unknown := slices.DeleteFunc(slices.Clone(members), func(name string) bool {
-		return slices.ContainsFunc(all, func(s *survey) bool { return s.member(name) != nil })
-	})
-	if len(members)-len(unknown) < least {
-		return noMember(unknown[0], all[0].best.Cluster)
-	}
-	var led, others []*survey
-	for _, s := range all {
-		if len(members) > 0 && !slices.ContainsFunc(members, func(name string) bool { return s.member(name) != nil }) {
-			continue
-		}
-		if _, err := s.leader(); err == nil {
-			led = append(led, s)
-		} else {
-			others = append(others, s)
-		}
-	}
-	var failed error
-	for _, s := range append(led, others...) {
-		c.group = s.best.Group
+	groups, failed := c.groupsWith(ctx, members, least)
+	for _, c.group = range groups {
 		if err := work(); err != nil {
 			failed = errors.Join(failed, fmt.Errorf("group %d: %w", c.group, err))
 		}
@@ -72,4 +54,80 @@ func (c *cluster) eachGroup(ctx context.Context, members []string, least int, wo
 		}
 	}
 	return failed
+}
+
+// groupsAtOnce is how many groups [cluster.inGroups] works on. They mostly wait for round trips and
+// syncs, which they then share.
+const groupsAtOnce = 32
+
+// inGroups runs an action in several groups at once, each with a cluster of its own, and shows their
+// common progress. It yields each action's error in the order of the groups. After an interrupt, or once
+// the caller has stopped, no further action begins.
+func (c *cluster) inGroups(
+	ctx context.Context, stderr io.Writer, what string, groups []engine.GroupID, work func(i int, in *cluster) error,
+) iter.Seq2[int, error] {
+	return func(yield func(int, error) bool) {
+		progress := &groupsProgress{total: len(groups)}
+		defer startProgress(stderr, what, progress.String)()
+		results := make([]chan error, len(groups))
+		for i := range results {
+			results[i] = make(chan error, 1)
+		}
+		var next atomic.Int64
+		var workers sync.WaitGroup
+		defer workers.Wait()
+		defer next.Store(int64(len(groups)))
+		for range min(groupsAtOnce, len(groups)) {
+			// Goroutine: works on one group after another; awaited above.
+			workers.Go(func() {
+				for i := int(next.Add(1) - 1); i < len(groups); i = int(next.Add(1) - 1) {
+					if ctx.Err() != nil && i > 0 {
+						close(results[i])
+						continue
+					}
+					in := c.inGroup(groups[i])
+					in.show = progress.displayFor(groups[i])
+					results[i] <- work(i, in)
+					progress.finishGroup()
+				}
+			})
+		}
+		for i, result := range results {
+			err, began := <-result
+			if !began {
+				yield(i, errors.New("interrupted; repeat the command to continue"))
+				return
+			}
+			if !yield(i, err) {
+				return
+			}
+		}
+	}
+}
+
+// groupsWith returns the groups that have any of the members, or all if none are given. least is the
+// minimum number of the members that must exist. Groups without a leader come last.
+func (c *cluster) groupsWith(ctx context.Context, members []string, least int) ([]engine.GroupID, error) {
+	all, err := c.surveyAll(ctx)
+	if err != nil {
+		return nil, err
+	}
+	unknown := slices.DeleteFunc(slices.Clone(members), func(name string) bool {
+		return slices.ContainsFunc(all, func(s *survey) bool { return s.member(name) != nil })
+	})
+	if len(members)-len(unknown) < least {
+		return nil, noMember(unknown[0], all[0].best.Cluster)
+	}
+	var led, others []engine.GroupID
+	for _, s := range all {
+		if len(members) > 0 && !slices.ContainsFunc(members, func(name string) bool { return s.member(name) != nil }) {
+			continue
+		}
+		if _, err := s.leader(); err == nil {
+			led = append(led, s.best.Group)
+		} else {
+			others = append(others, s.best.Group)
+		}
+	}
+	return append(led, others...), nil
 }

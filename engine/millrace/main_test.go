@@ -615,7 +615,7 @@ func TestReadable(t *testing.T) {
 		"a\tb\x1b[2J\u202e":             `a\tb\u001b[2J\u202e`,
 		"\xff":                          "hex:ff",
 	} {
-		if got := readable([]byte(data)); got != want {
+		if got := string(appendReadable(nil, []byte(data))); got != want {
 			t.Errorf("%q becomes %q, want %q", data, got, want)
 		}
 	}

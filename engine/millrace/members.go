@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -37,7 +38,7 @@ interrupted, repeat it to continue, or undo it with "millrace remove".`,
 				like.ID, like.Address = n.ID, n.Address
 				change.Add = append(change.Add, like)
 			}
-			return c.eachGroup(ctx, nil, 0, func() error { return c.change(ctx, cmd, "adding "+strings.Join(args, " "), nil, change) })
+			return c.change(ctx, cmd, "adding "+strings.Join(args, " "), nil, 0, change)
 		}),
 	}
 	cmd.Flags().BoolVar(&like.Learner, "learner", false, "add learners, which have all data but don't vote")
@@ -67,7 +68,7 @@ node short.`,
 				}
 			}
 			change.Remove = args
-			return c.eachGroup(ctx, args, len(args), func() error { return c.change(ctx, cmd, "removing "+strings.Join(args, " "), args, change) })
+			return c.change(ctx, cmd, "removing "+strings.Join(args, " "), args, len(args), change)
 		}),
 	}
 	addForce(cmd, &change.Force)
@@ -103,9 +104,7 @@ interrupted, repeat it to continue.`,
 			}
 			change.Add = []admin.NewMember{{ID: nodes[0].ID, Address: nodes[0].Address, Replaces: args[0]}}
 			either := []string{args[0], fmt.Sprint(nodes[0].ID)} // the latter alone if the command is repeated
-			return c.eachGroup(ctx, either, 1, func() error {
-				return c.change(ctx, cmd, fmt.Sprintf("replacing %s with %s", args[0], args[1]), nil, change)
-			})
+			return c.change(ctx, cmd, fmt.Sprintf("replacing %s with %s", args[0], args[1]), either, 1, change)
 		}),
 	}
 	addForce(cmd, &change.Force)
@@ -145,16 +144,36 @@ func checkMember(name string) error {
 	return usagef("%q names no node, want its ID, or its HOST:PORT for other nodes", name)
 }
 
-// change changes the membership and prints the new one. The named nodes must be members.
-func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, names []string, change admin.Change) error {
-	var done admin.Changed
-	t := task{path: "members", request: change, result: &done, progress: func(leader *admin.Status) string { return progressOf(leader, change.Add) }}
-	if !c.allGroups { // otherwise a node need not be in each group
-		t.members = names
+// change changes the membership and prints the new one. members and least choose the groups for
+// --group all; see [cluster.groupsWith].
+func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, members []string, least int, change admin.Change) error {
+	request := func(in *cluster, required []string, done *admin.Changed) error {
+		progress := func(leader *admin.Status) string { return progressOf(leader, change.Add) }
+		return in.do(ctx, cmd.ErrOrStderr(), oneLine(what), task{path: "members", request: change, result: done, members: required, progress: progress})
 	}
-	if err := c.do(ctx, cmd.ErrOrStderr(), oneLine(what), t); err != nil {
-		return err
+	if !c.allGroups {
+		var done admin.Changed
+		if err := request(c, change.Remove, &done); err != nil {
+			return err
+		}
+		return c.printChanged(cmd, &done)
 	}
+	groups, failed := c.groupsWith(ctx, members, least)
+	done := make([]admin.Changed, len(groups))
+	// A node need not be in each group.
+	work := func(i int, in *cluster) error { return request(in, nil, &done[i]) }
+	for i, err := range c.inGroups(ctx, cmd.ErrOrStderr(), oneLine(what), groups, work) {
+		if err == nil {
+			err = c.printChanged(cmd, &done[i])
+		}
+		if err != nil {
+			failed = errors.Join(failed, fmt.Errorf("group %d: %w", groups[i], err))
+		}
+	}
+	return failed
+}
+
+func (c *cluster) printChanged(cmd *cobra.Command, done *admin.Changed) error {
 	if c.asJSON {
 		return printJSON(cmd.OutOrStdout(), done)
 	}

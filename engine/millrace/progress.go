@@ -150,3 +150,19 @@ func (r *reason) String() string {
 	}
 	return ""
 }
+
+// display returns where an activity is shown.
+func (c *cluster) display(stderr io.Writer) display {
+	if c.show != nil {
+		return c.show
+	}
+	return displayOn(stderr)
+}
+
+// progressClock has the time of a command's last progress, in any group. A group may wait for others,
+// since hosts send only a few snapshots at a time.
+type progressClock struct{ last atomic.Pointer[time.Time] }
+
+func (p *progressClock) begin()               { p.last.CompareAndSwap(nil, new(time.Now())) }
+func (p *progressClock) note()                { p.last.Store(new(time.Now())) }
+func (p *progressClock) since() time.Duration { return time.Since(*p.last.Load()) }

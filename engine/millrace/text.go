@@ -63,35 +63,30 @@ func printJSON(w io.Writer, v any) error {
 	return err
 }
 
-// readable returns text as it is, except for control codes, which are escaped. Anything else
+// appendReadable appends text as it is, except for control codes, which are escaped. Anything else
 // becomes hex digits.
-func readable(data []byte) string {
+func appendReadable(to, data []byte) []byte {
 	if isPlain(data) {
-		return string(data)
+		return append(to, data...)
 	}
 	if !utf8.Valid(data) {
-		return "hex:" + hex.EncodeToString(data)
+		return hex.AppendEncode(append(to, "hex:"...), data)
 	}
-	text := string(data)
-	if strings.IndexFunc(text, isControl) < 0 {
-		return text
-	}
-	var b strings.Builder
-	for _, r := range text {
+	for _, r := range string(data) {
 		switch {
 		case r == '\n':
-			b.WriteString(`\n`)
+			to = append(to, `\n`...)
 		case r == '\t':
-			b.WriteString(`\t`)
-		case isControl(r) && r < 0x10000:
-			fmt.Fprintf(&b, `\u%04x`, r)
-		case isControl(r):
-			fmt.Fprintf(&b, `\U%08x`, r)
+			to = append(to, `\t`...)
+		case !isControl(r):
+			to = utf8.AppendRune(to, r)
+		case r < 0x10000:
+			to = hex.AppendEncode(append(to, `\u`...), []byte{byte(r >> 8), byte(r)})
 		default:
-			b.WriteRune(r)
+			to = fmt.Appendf(to, `\U%08x`, r)
 		}
 	}
-	return b.String()
+	return to
 }
 
 // isPlain reports whether a text is all printable ASCII, as most are. That is quicker to find out
