@@ -23,13 +23,14 @@
 //
 // # Paths that cross packages
 //
-//   - A start: storage/start.go deals with a damaged log and a full disk, and node/start.go has the
-//     steps of each member.
+//   - A start: engine/internal/storage/start.go deals with a damaged log and a full disk, and
+//     engine/internal/node/start.go has the steps of each member.
 //   - A close: close.go asks the replica, which transfers the leadership and waits for accepted
-//     writes (replica/closing.go). Then node/close.go ends all parts; a member that fails begins
-//     there. On a host, that ends only the group's share of the log and the transport. host.go
-//     closes the shared parts after all groups, and engine/host_groups.go deletes a group's data.
+//     writes (engine/internal/replica/closing.go). Then engine/internal/node/close.go ends all
+//     parts; a member that fails begins there. On a host, that ends only the group's share of the
+//     log and the transport. host.go closes the shared parts after all groups, and
+//     engine/host_groups.go deletes a group's data.
 //   - The search for a peer: netio/addresses.go orders the sources of its address. locator.go asks
-//     Config.PeerAddress, join/search/finder.go asks the nodes of Config.Join, and
-//     identity/locations.go remembers where the peer was last reached.
+//     Config.PeerAddress, engine/internal/join/search/finder.go asks the nodes of Config.Join, and
+//     engine/internal/identity/locations.go remembers where the peer was last reached.
 package live

@@ -62,15 +62,17 @@
 //
 // # Paths that cross packages
 //
-//   - A write: live/write.go adds it to the proposal queue. In a later round, proposals.go takes it
-//     from there, consensus/replication_leader.go assigns its log ID, and consensus/commit.go
-//     commits it. apply.go gives it to the pipeline.Applier, which also passes on the log's time.
-//   - A read: live/read.go collects reads, reads.go makes one request for many, and
-//     consensus/read.go asks the quorum.
+//   - A write: engine/internal/live/write.go adds it to the proposal queue. In a later round,
+//     proposals.go takes it from there, engine/consensus/replication_leader.go assigns its log ID,
+//     and engine/consensus/commit.go commits it. apply.go gives it to the pipeline.Applier, which
+//     also passes on the log's time.
+//   - A read: engine/internal/live/read.go collects reads, reads.go makes one request for many, and
+//     engine/consensus/read.go asks the quorum.
 //   - A change of members: engine/membership.go has the edits, change.go waits for new voters, and
-//     consensus/change.go proposes it.
-//   - An unreadable entry: unreadable.go sends the peer a snapshot instead, snapshots/heal.go purges
-//     the entry, and wal/salvage.go deletes the damaged file.
+//     engine/consensus/change.go proposes it.
+//   - An unreadable entry: unreadable.go sends the peer a snapshot instead,
+//     engine/internal/snapshots/heal.go purges the entry, and wal/salvage.go deletes the damaged
+//     file.
 //
 // # When results differ
 //

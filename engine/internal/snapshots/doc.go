@@ -36,7 +36,7 @@
 //     log
 //   - state.go: progress for status and metrics
 //
-// The core asks for a transfer (consensus/snapshot_leader.go) if a follower needs purged entries,
-// has lost its own snapshot, or applies too slowly. send.go then chooses the newest snapshot, and
-// package shipment sends it in pieces.
+// The core asks for a transfer (engine/consensus/snapshot_leader.go) if a follower needs purged
+// entries, has lost its own snapshot, or applies too slowly. send.go then chooses the newest
+// snapshot, and package shipment sends it in pieces.
 package snapshots
