@@ -108,7 +108,7 @@ var mistakes = []struct {
 		"applied after index",
 	}, {
 		"answers name the log id of a neighbour", "../pipeline/apply.go",
-		"results[i].LogID = version, e.ID", "results[i].LogID = version, entries[len(entries)-1-i].ID",
+		"results[i].LogID = entries[i].ID", "results[i].LogID = entries[len(entries)-1-i].ID",
 		"the log ids of the",
 	},
 }
