@@ -164,6 +164,7 @@ func (c *client) timeout(d time.Duration) context.Context {
 // newCall describes a call on the present member.
 func (c *client) newCall(p engine.Proposal, writes ...*write) *call {
 	made := &call{name: c.action, client: c, member: c.member, role: "follower", options: p, writes: writes, done: make(chan struct{})}
+	made.hadNoLog = made.name == "ReadLog" && c.member.Metrics().Last.Index == 0
 	if c.member.leads() {
 		made.role = "leader"
 	}

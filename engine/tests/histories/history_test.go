@@ -70,6 +70,8 @@ type call struct {
 	writes  []*write
 	options engine.Proposal
 	isAsync bool
+	// hadNoLog is set for ReadLog on a member whose log was empty.
+	hadNoLog bool
 	// timeout is the time that a blocking call had until its deadline, or codec.NoTimeout.
 	timeout time.Duration
 	// wasInBatch is set once a blocking call has been forwarded together with others.

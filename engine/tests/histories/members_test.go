@@ -124,11 +124,12 @@ func (c *cluster) makeVoter(g *group, m *site.Machine) {
 	}
 }
 
-// checkWitness checks that a witness never leads, and that only a witness lacks the state.
+// checkWitness checks that a witness never leads, and that only a witness or a node in no cluster
+// lacks the state.
 func (h *history) checkWitness(c *call) {
 	lacksState := errors.Is(c.err, engine.ErrNoState) || errors.Is(c.err, engine.ErrHeaderOnly)
 	switch {
-	case !c.member.isWitness && lacksState:
+	case !c.member.isWitness && lacksState && !c.hadNoLog:
 		h.failf("%v was refused as by a witness", c)
 	case c.member.isWitness && c.role == "leader":
 		h.failf("%v found a witness leading", c)
