@@ -49,7 +49,7 @@ var mayImport = map[string][]string{
 		"engine/internal/identity", "engine/internal/inflight", "engine/internal/peers", "internal/blocks", "internal/brief", "internal/cause", "internal/futile", "internal/origin", "internal/session", "internal/share", "pipeline", "wal"},
 	"engine/internal/snapshots/...": {"codec/...", "engine/consensus", "engine/internal/control", "engine/internal/event",
 		"engine/internal/peers", "engine/internal/replica", "engine/internal/slots", "engine/internal/shipment",
-		"internal/datadir", "internal/origin", "internal/progress", "internal/session", "pipeline", "wal/..."},
+		"internal/datadir", "internal/errno", "internal/origin", "internal/progress", "internal/session", "pipeline", "wal/..."},
 
 	// The engine, and the simulator, which takes its place.
 	"engine":                         withLowerLayers("engine/consensus", "engine/internal/...", "!engine/internal/simulation/...", "engine/storagetest"),

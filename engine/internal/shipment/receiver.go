@@ -32,6 +32,8 @@ type ReceiverConfig struct {
 	// always.
 	Admit func() bool
 	Ended func()
+	// Refused, if not nil, is called by a step that refuses a snapshot, with the reason.
+	Refused func(error)
 	// Pace, if not nil, sets the rate at which chunks are written, for the sake of this node's log.
 	// The sender's window passes that rate on.
 	Pace *Pace
@@ -275,6 +277,9 @@ func (r *Receiver) take(p *queuedChunk) {
 		if r.refused != p.chunk.ID {
 			r.refused = p.chunk.ID
 			r.cfg.Logger.Warn("snapshot refused", "peer", p.peer, "snapshot", p.message.Log, "bytes", p.chunk.ID.Size, "held", held, "error", err)
+		}
+		if r.cfg.Refused != nil {
+			r.cfg.Refused(err)
 		}
 		// A refusal with all bytes held tells the sender to verify its copy. An unknown version may
 		// be a damaged byte on its disk, but a failed sync here is not.
