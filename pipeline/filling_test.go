@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,6 +34,31 @@ func TestMixedKindsShareBatches(t *testing.T) {
 			}
 			if got := strings.Join(got, " | "); got != c.want {
 				t.Errorf("%s: batches %q, want %q", c.name, got, c.want)
+			}
+			synctest.Wait()
+		})
+	}
+}
+
+func TestCallThatFitsAFrameIsNotSplit(t *testing.T) {
+	for _, cfg := range []IntakeConfig{{FrameEntriesMax: 5}, {FrameBytesMax: codec.FrameHeaderSize + 550}} {
+		synctest.Test(t, func(t *testing.T) {
+			in := newTestIntake(t, cfg)
+			for range 3 {
+				go func() {
+					if _, err := in.ProposeBatch(t.Context(), [][]byte{make([]byte, 100), make([]byte, 100)}); err != nil {
+						t.Error(err)
+					}
+				}()
+			}
+			synctest.Wait()
+			var sizes []int
+			for _, b := range in.Take(nil) {
+				sizes = append(sizes, b.Entries())
+				answerWords(t, b)
+			}
+			if !slices.Equal(sizes, []int{4, 2}) {
+				t.Errorf("%+v: frames have %v entries, want 4 and 2", cfg, sizes)
 			}
 			synctest.Wait()
 		})
