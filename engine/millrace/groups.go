@@ -56,46 +56,58 @@ func (c *cluster) eachGroup(ctx context.Context, members []string, least int, wo
 	return failed
 }
 
-// groupsAtOnce is how many groups [cluster.inGroups] works on. They mostly wait for round trips and
+// groupsAtOnce is how many groups change their members at once. They mostly wait for round trips and
 // syncs, which they then share.
 const groupsAtOnce = 32
 
 // inGroups runs an action in several groups at once, each with a cluster of its own, and shows their
-// common progress. It yields each action's error in the order of the groups. After an interrupt, or once
-// the caller has stopped, no further action begins.
+// common progress. The first group goes alone, since a mistake in the command usually shows there. It
+// yields each action's error in the order of the groups. After an interrupt, or once the caller has
+// stopped, no further action begins.
 func (c *cluster) inGroups(
-	ctx context.Context, stderr io.Writer, what string, groups []engine.GroupID, work func(i int, in *cluster) error,
+	ctx context.Context, stderr io.Writer, what string, groups []engine.GroupID, atOnce int, work func(i int, in *cluster) error,
 ) iter.Seq2[int, error] {
 	return func(yield func(int, error) bool) {
 		progress := &groupsProgress{total: len(groups)}
-		defer startProgress(stderr, what, progress.String)()
 		results := make([]chan error, len(groups))
 		for i := range results {
 			results[i] = make(chan error, 1)
 		}
-		var next atomic.Int64
+		var taken atomic.Int64 // the last position
 		var workers sync.WaitGroup
 		defer workers.Wait()
-		defer next.Store(int64(len(groups)))
-		for range min(groupsAtOnce, len(groups)) {
-			// Goroutine: works on one group after another; awaited above.
-			workers.Go(func() {
-				for i := int(next.Add(1) - 1); i < len(groups); i = int(next.Add(1) - 1) {
-					if ctx.Err() != nil && i > 0 {
-						close(results[i])
-						continue
-					}
-					in := c.inGroup(groups[i])
-					in.show = progress.displayFor(groups[i])
-					results[i] <- work(i, in)
-					progress.finishGroup()
-				}
-			})
+		defer taken.Store(int64(len(groups)))
+		run := func(i int) {
+			if ctx.Err() != nil && i > 0 {
+				close(results[i])
+				return
+			}
+			in := c.inGroup(groups[i])
+			in.show = progress.displayFor(groups[i])
+			results[i] <- work(i, in)
+			progress.finishGroup()
+		}
+		runRest := func() {
+			for i := int(taken.Add(1)); i < len(groups); i = int(taken.Add(1)) {
+				run(i)
+			}
 		}
 		for i, result := range results {
+			// Goroutines: work on the groups; awaited above.
+			switch i {
+			case 0:
+				workers.Go(func() { run(0) })
+			case 1:
+				for range atOnce {
+					workers.Go(runRest)
+				}
+			}
+			// The display must end before the caller prints.
+			end := startProgress(stderr, what, progress.String)
 			err, began := <-result
+			end()
 			if !began {
-				yield(i, errors.New("interrupted; repeat the command to continue"))
+				yield(i, errors.New("interrupted before this group; repeat the command to continue"))
 				return
 			}
 			if !yield(i, err) {

@@ -162,7 +162,7 @@ func (c *cluster) change(ctx context.Context, cmd *cobra.Command, what string, m
 	done := make([]admin.Changed, len(groups))
 	// A node need not be in each group.
 	work := func(i int, in *cluster) error { return request(in, nil, &done[i]) }
-	for i, err := range c.inGroups(ctx, cmd.ErrOrStderr(), oneLine(what), groups, work) {
+	for i, err := range c.inGroups(ctx, cmd.ErrOrStderr(), "changing the groups", groups, groupsAtOnce, work) {
 		if err == nil {
 			err = c.printChanged(cmd, &done[i])
 		}
