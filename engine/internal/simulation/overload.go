@@ -141,7 +141,13 @@ func (s *run) overload() {
 		problem = s.exceedCapacity(followers[spare])
 	case which == 1 || which == 5 || len(followers) == 0:
 		s.slowDown(l, followers)
-		problem = s.exceedCapacity(s.entrance(l, followers))
+		at := s.entrance(l, followers)
+		// Likewise, its entries wait behind the leader's refusals; see "Known limits" in
+		// docs/overload.md.
+		if s.net.link(l.id, at.id).rate > 0 && !s.writesWithout(l, at) {
+			at = l
+		}
+		problem = s.exceedCapacity(at)
 	case which == 2:
 		s.slowDown(l, followers)
 		problem = s.writeBesideBulk(l)
