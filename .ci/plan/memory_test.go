@@ -140,7 +140,7 @@ func TestOtherChangesLeaveACheckRemembered(t *testing.T) {
 	m.write("wal/README.md", "")
 	m.write(".ci/README.md", "")
 	m.commit()
-	m.install("chromium", "")
+	m.install("a-program-that-no-machine-has", "")
 	t.Setenv("OLDPWD", "elsewhere")
 	m.wantRemembered("race wal", true)
 
