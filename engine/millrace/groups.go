@@ -93,12 +93,13 @@ func (c *cluster) inGroups(
 			}
 		}
 		for i, result := range results {
-			// Goroutines: work on the groups; awaited above.
 			switch i {
 			case 0:
+				// Goroutine: works on the first group; awaited above.
 				workers.Go(func() { run(0) })
 			case 1:
 				for range atOnce {
+					// Goroutine: works on one group after another; awaited above.
 					workers.Go(runRest)
 				}
 			}
