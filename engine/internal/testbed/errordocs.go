@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,10 +25,10 @@ var (
 )
 
 // DocumentedErrors returns the errors that the constants of engine.Class list in their comments, in
-// paragraphs such as "Errors (not done): [ErrBusy]". dir is the directory of package engine.
-func DocumentedErrors(t testing.TB, dir string) (all []DocumentedError) {
+// paragraphs such as "Errors (not done): [ErrBusy]". The test must be in a folder of engine/tests.
+func DocumentedErrors(t testing.TB) (all []DocumentedError) {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(dir, "errors.go"), nil, parser.ParseComments)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../errors.go", nil, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)
 	}

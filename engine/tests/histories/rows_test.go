@@ -106,7 +106,7 @@ func TestAdviceIsThatOfTheGodoc(t *testing.T) {
 			rows[name] = r
 		}
 	}
-	for _, e := range testbed.DocumentedErrors(t, "../..") {
+	for _, e := range testbed.DocumentedErrors(t) {
 		r, followed := rows[e.Name]
 		other := slices.Index(others, e.Name)
 		needsRepair := (e.Class == "refused" || e.Class == "broken") && e.Outcome == "not done"

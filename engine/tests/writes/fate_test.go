@@ -279,7 +279,7 @@ var errorName = regexp.MustCompile(`\b(?:[a-z]+\.)?(?:Err[A-Z]\w*|[A-Z]\w*Error|
 // errorTable returns the class and outcome of each error, as often as the godoc lists it.
 func errorTable(t *testing.T) map[string][][2]string {
 	table := map[string][][2]string{}
-	for _, e := range testbed.DocumentedErrors(t, "../..") {
+	for _, e := range testbed.DocumentedErrors(t) {
 		if errorName.MatchString(e.Name) { // an errno is "not done" only when a call has wrapped it
 			table[e.Name] = append(table[e.Name], [2]string{e.Class, e.Outcome})
 		}
