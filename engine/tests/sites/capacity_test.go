@@ -213,7 +213,7 @@ func TestCatchUpWithSlowSyncs(t *testing.T) {
 					catchUp(4)
 				}
 				s.Machine(3).Change(site.Spec{RoundTrip: ms, SyncTime: 420 * ms, SyncTail: 0.3, LinkRate: linkRate, Recycled: true})
-				share := catchUp(100) / linkRate
+				share := catchUp(400) / linkRate // enough syncs for their random times to even out
 				if t.Logf("it catches up at %.2f of its link", share); share < shareMin {
 					t.Errorf("want at least %v", shareMin)
 				}
