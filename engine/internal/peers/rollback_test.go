@@ -31,16 +31,19 @@ func TestWhatArrivedSinceTheStartProvesNoRollback(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name     string
-		purged   codec.LogID
+		status   consensus.Status
 		isProven bool
 	}{
-		{"entries, which it has not acknowledged yet", codec.LogID{}, true},
-		{"a snapshot, which its sender remembers", entry(50), false},
+		{"entries, which it has not acknowledged yet", consensus.Status{Flushed: entry(50), Commit: 49}, true},
+		{"committed entries that are not flushed", consensus.Status{Flushed: entry(49), Commit: 50}, true},
+		{"committed entries, which it has acknowledged", consensus.Status{Flushed: entry(50), Commit: 50}, false},
+		{"a snapshot, which its sender remembers", consensus.Status{Purged: entry(50)}, false},
 	} {
+		c.status.LastLog = entry(50)
 		epoch := control.Epoch{Number: 4, Nonce: 7}
 		table := Table{
 			store:    fixedStore{epoch: epoch.Number},
-			member:   &fixedMember{status: consensus.Status{LastLog: entry(50), Purged: c.purged}},
+			member:   &fixedMember{status: c.status},
 			startLog: entry(10),
 			core:     new(consensus.Core),
 			disk:     diskState{epoch: epoch},
